@@ -18,9 +18,12 @@ export interface KeyAccess {
   key(key: Uint8Array): boolean;
   range(range: Pick<Range, "from" | "before">): boolean;
   allKeys(): boolean;
-  /** Access to any key of a database reveals its revision. */
+  /**
+   * Whether the caller may access at least one key of the database, which is enough to learn the database's
+   * revision.
+   */
   anyKey(): boolean;
-  /** A lock, which may belong to another database. */
+  /** Whether the caller may use a lock, which may belong to another database. */
   lock(lock: Pick<Fence, "database" | "name">): boolean;
 }
 
@@ -53,12 +56,18 @@ function coversMutation({ kind, key, before, value }: Mutation, may: KeyAccess):
   }
 }
 
-/** These are written with the producer's permissions. The store rejects a malformed message. */
+/**
+ * The keys to which an encoded queue message's payload is written if it cannot be delivered. They are written
+ * with the producer's permissions. A malformed message has none, and the store rejects it.
+ */
 function findDeadLetterKeys(message: Uint8Array): readonly Uint8Array[] {
   return decodeQueueMessage(message)?.keysIfUndelivered ?? [];
 }
 
-/** Checks every branch, whichever will run. */
+/**
+ * Whether the caller may access every key of a transaction. All branches are checked, regardless of which
+ * will run.
+ */
 export function coversTransaction(transaction: Transaction, may: KeyAccess): boolean {
   return coversClaim(transaction, may) && transaction.comparisons.every(may.range) &&
     transaction.operations.every((operation) =>
@@ -66,7 +75,10 @@ export function coversTransaction(transaction: Transaction, may: KeyAccess): boo
     );
 }
 
-/** The store relies on `writable` to authorize the use of a lease without an owner. */
+/**
+ * Whether the caller has access to the database and to every range that a command lists as `writable`. The
+ * store relies on `writable` to authorize the use of a lease without an owner.
+ */
 export function coversClaim({ writable = [] }: Pick<Transaction, "writable">, may: KeyAccess): boolean {
   return may.anyKey() && writable.every(may.range);
 }

@@ -56,13 +56,19 @@ import { allowPause, andThen, type CommandWork, LARGE_REMOVAL_BYTES } from "./wo
 import { assessQueues, type QueueMetrics, reportQueues } from "./queue_monitoring.ts";
 import { readSmallClaim } from "./queue_reads.ts";
 
-/** What the store may hold for readers that lag. A node passes its `MemoryBudget`. */
+/**
+ * Limits on the memory that the store holds for watchers and readers that lag. A node passes its
+ * `MemoryBudget`.
+ */
 export interface SlowReaderLimits {
   readonly watchBacklogBytes?: number;
   readonly retainedHistoryBytes?: number;
 }
 
-/** What status reports show, which must not wait for a long command. */
+/**
+ * The counters that status reports show. They are saved before a long command, so that a report need not wait
+ * for the command to finish.
+ */
 type Totals = Pick<
   KeyValueMachine,
   | "sizeBytes"
@@ -76,22 +82,28 @@ type Totals = Pick<
 
 export class KeyValueMachine implements StateMachine {
   readonly name = KEY_VALUE_NAME;
-  /** Must be the same on every node at each log index. */
+  /** The storage quota in effect. It must be the same on every node at each log index. */
   quota: { readonly effectiveBytes: number } = { effectiveBytes: Infinity };
-  /** See `ReplicatedState.estimateElapsedMs`. */
+  /**
+   * Estimates the cluster's current elapsed time, for reporting remaining TTLs. See
+   * `ReplicatedState.estimateElapsedMs`.
+   */
   estimateElapsedMs: () => number = () => 0;
-  /** The parts of the last restored state that differ from their snapshot. */
+  /**
+   * Descriptions of the parts of the last restored state that did not match their snapshot's digests or
+   * metadata. Normally empty.
+   */
   snapshotMismatches: readonly string[] = [];
   readonly slicer: Slicer = new Slicer();
   readonly #watches: Watches;
   readonly #historyWatches: HistoryWatches;
   readonly #retainedData = new RetainedData<EntryStore>();
   readonly #historyReaders: HistoryReaders;
-  /** May include part of a command. */
+  /** The state, without the check that it is readable. It may reflect only part of a long command. */
   #uncheckedState: KeyValueState;
   #totalsAtStart: Totals | undefined;
   #lastQueueHealth: QueueHealth = { fullestQueuePercent: 0, failedMessages: 0 };
-  /** Backs the copies returned by reads. */
+  /** The arena from which reads allocate the copies that they return. */
   readonly #copies = new ByteArena();
 
   /**
@@ -118,7 +130,7 @@ export class KeyValueMachine implements StateMachine {
     return this.#uncheckedState;
   }
 
-  /** While a command is partly applied, the totals from before it. */
+  /** While a long command is partly applied, the totals from before that command; otherwise undefined. */
   get #frozen(): Totals | undefined {
     return this.slicer.isPaused ? this.#totalsAtStart : undefined;
   }
@@ -187,7 +199,7 @@ export class KeyValueMachine implements StateMachine {
     return this.#frozen?.itemCount ?? this.#state.databases.size - this.internalItemCount;
   }
 
-  /** The records of queues and locks, which are stored like keys. */
+  /** The number of records of queues and locks, which are stored like keys. */
   get internalItemCount(): number {
     if (this.#frozen !== undefined) return this.#frozen.internalItemCount;
     const { databases } = this.#state;
@@ -195,7 +207,10 @@ export class KeyValueMachine implements StateMachine {
       (databases.get(LOCK_DATABASE)?.entries.size ?? 0);
   }
 
-  /** For metrics. Includes expired leases and locks that await removal. */
+  /**
+   * The numbers of leases, held locks and lock waiters, for metrics. They include expired leases and locks
+   * that await removal.
+   */
   get leaseCounts(): { readonly leases: number; readonly locks: number; readonly lockWaiters: number } {
     if (this.#frozen !== undefined) return this.#frozen.leaseCounts;
     const queues = this.#state.databases.get(LOCK_DATABASE)?.entries;
@@ -203,23 +218,29 @@ export class KeyValueMachine implements StateMachine {
     return { leases: this.#state.leases.count, locks, lockWaiters: (queues?.size ?? 0) - locks };
   }
 
-  /** For metrics. */
+  /** Reports on the queues that most need attention, for metrics. */
   reportQueues(): QueueMetrics {
     return reportQueues(this.#state);
   }
 
-  /** For the status. While a command is partly applied, it repeats the last result. */
+  /**
+   * Summarizes the health of all queues for the node's status. While a command is partly applied, it repeats
+   * the last result.
+   */
   assessQueues(): QueueHealth {
     if (!this.slicer.isPaused) this.#lastQueueHealth = assessQueues(this.#state);
     return this.#lastQueueHealth;
   }
 
-  /** See {@linkcode readSmallClaim}. Also returns none while a command is partly applied. */
+  /**
+   * The encoded messages that a queue claim holds (see {@linkcode readSmallClaim}). Returns none if they are
+   * large, or while a command is partly applied.
+   */
   readSmallClaim(keys: QueueKeys, claim: number): Uint8Array[] {
     return this.slicer.isPaused ? [] : readSmallClaim(this.#state, keys, claim);
   }
 
-  /** For reading. A snapshot install replaces them. */
+  /** The databases' histories, for reading. A snapshot install replaces the returned object. */
   get histories(): Pick<KeyValueState["histories"], "get" | "inUse" | "compactableBytes" | "excessBytes"> {
     return this.#state.histories;
   }
@@ -241,7 +262,10 @@ export class KeyValueMachine implements StateMachine {
     return index + this.#uncheckedState.versionOffset;
   }
 
-  /** See {@linkcode importState}. */
+  /**
+   * Imports etcd's keys and leases into the empty store, and returns the last version used. See
+   * {@linkcode importState}.
+   */
   importEtcdState(source: PortableState): number {
     return importState(this.#state, source);
   }
@@ -251,20 +275,26 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /**
-   * False if the lease was imported, or if this node does not know it. Valid while a command is partly
-   * applied.
+   * Whether the lease with this etcd id has an owner. False if the lease was imported, or if this node does
+   * not know it. It may be called while a command is partly applied.
    */
   hasLeaseOwner(alias: bigint): boolean {
     return (this.#uncheckedState.leases.getByAlias(alias)?.owner ?? NO_OWNER) !== NO_OWNER;
   }
 
-  /** Called when a restore or recovery starts a new cluster from this state, at log index `index`. */
+  /**
+   * Advances every history past the revisions that the original cluster may have used after this state.
+   * Called when a restore or recovery starts a new cluster from this state, at log index `index`.
+   */
   skipLostRevisions(index: number): void {
     this.#state.histories.skipLostRevisions(this.versionAt(index));
     this.#state.lastBackupMs = 0; // the new cluster needs a backup of its own
   }
 
-  /** Called before each log entry, with the time of the previous one. */
+  /**
+   * Records a log entry's term, so that etcd's leases can be extended after an election. Called before each
+   * log entry, with the time of the previous one.
+   */
   observeTerm(term: number, time: LoggedTime): void {
     this.#state.observeTerm(term, time);
   }
@@ -329,7 +359,10 @@ export class KeyValueMachine implements StateMachine {
     return applyCommand(this.#state, command, context.principal);
   }
 
-  /** Looks up the old value only when the store is nearly full. */
+  /**
+   * Returns the quota error result if a put does not fit, or else undefined. The key's old value is looked up
+   * only when the store is nearly full.
+   */
   #checkPutQuota(command: Uint8Array): Uint8Array | undefined {
     if (this.#state.databases.native.entries.observer !== undefined) {
       return this.#state.checkQuota(
@@ -357,7 +390,10 @@ export class KeyValueMachine implements StateMachine {
     }
   }
 
-  /** Kept out of the generator, whose frame would pin the other databases after a snapshot restore. */
+  /**
+   * Starts a scan of the native database's unexpired entries. It is separate from `encodedEntries`, whose
+   * generator frame would otherwise keep the other databases in memory after a snapshot restore.
+   */
   #scanNative(): ReturnType<typeof withPauses> {
     return withPauses(this.#state.databases.native.entries.scan(), this.#state.now);
   }
@@ -373,7 +409,7 @@ export class KeyValueMachine implements StateMachine {
     this.#state.databases.native.entries.prefetchKeys(keys);
   }
 
-  /** The entry's value is a view, valid until the next write. */
+  /** Reads one key with its metadata. The entry's value is a view, valid until the next write. */
   view(database: string, key: Uint8Array): StoredEntry | undefined {
     return readKey(this.#state, database, key);
   }
@@ -411,7 +447,8 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /**
-   * Keeps a history readable on this node from `position` on, within a bound, until the result is called.
+   * Keeps a database's history readable on this node from `position` on, within a memory limit. Returns a
+   * function that releases the history again.
    *
    * @param position by default, that of the next change
    */
@@ -422,7 +459,10 @@ export class KeyValueMachine implements StateMachine {
     return this.#historyReaders.add(database, position);
   }
 
-  /** See `ReplicatedState.releaseRetained`. */
+  /**
+   * Frees the copies of trimmed history that no reader on this node needs any more. See
+   * `ReplicatedState.releaseRetained`.
+   */
   releaseRetained(nowMs: number): void {
     if (!this.slicer.isPaused) this.#historyReaders.sweep(this.#state.histories.inUse, nowMs);
   }

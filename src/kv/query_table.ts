@@ -22,10 +22,16 @@ type Results = Iterable<Uint8Array>;
 type NativeScan = { encodedEntries(): Results };
 
 interface Row<Fields> {
-  /** Does not depend on the fields, so only a scoped token's query is decoded on arrival. */
+  /**
+   * The role that the query requires. It does not depend on the fields, so a query is decoded on arrival only
+   * if the caller's token is scoped.
+   */
   readonly role: "read" | "admin";
   keys(fields: Fields, may: KeyAccess): boolean;
-  /** A snapshot install replaces the state, so each slice calls `getState`. */
+  /**
+   * Runs the query. A snapshot install replaces the state, so a long query must call `getState` again instead
+   * of keeping its result across a pause.
+   */
   run(fields: Fields, getState: () => KeyValueState, machine: NativeScan): Results;
 }
 
@@ -78,7 +84,10 @@ for (const [name, { number, schema }] of Object.entries(STORE_QUERIES)) {
   BY_OPCODE[number] = { name, schema, ...QUERIES[name as keyof StoreQueries] };
 }
 
-/** Reads only the two-byte header. */
+/**
+ * Looks up a query's type from its two-byte header alone. Returns undefined for a plain key or an unknown
+ * query.
+ */
 export function findQueryType(query: Uint8Array): QueryType | undefined {
   return query[0] === OPCODE_MARKER ? BY_OPCODE[query[1] ?? 0] : undefined;
 }

@@ -17,7 +17,10 @@ import { parseQueueKeys, type QueueSpace, type QueueSummary } from "./queue_spac
 import { measureSpace, type State } from "./queues.ts";
 import { StoredQueue } from "./stored_queue.ts";
 
-/** These bound the work and the label cardinality of a metrics scrape. */
+/**
+ * The most queues that a metrics scrape ranks. This limit and the next two bound a scrape's work and label
+ * cardinality.
+ */
 const MAX_RANKED_QUEUES = 10_000;
 const MAX_AGE_LOOKUPS = 500;
 const MAX_REPORTED_QUEUES = 100;
@@ -25,14 +28,17 @@ const MAX_REPORTED_QUEUES = 100;
 export interface NamedQueueReport extends QueueReport {
   readonly database: string;
   readonly name: string;
-  /** When it last dropped a message, as a Unix time. */
+  /** When the queue last dropped a failed message at the end of its retention, as a Unix time. */
   readonly lastDropMs: number | undefined;
 }
 
 export interface QueueMetrics {
   /** The worst queues, sorted by database and name. */
   readonly queues: readonly NamedQueueReport[];
-  /** How many queues could need an alert without being among them, because there are too many to rank. */
+  /**
+   * The number of queues that were not ranked because there are too many. They could need an alert without
+   * appearing in `queues`.
+   */
   readonly unmonitoredCount: number;
 }
 
@@ -61,7 +67,7 @@ function measureFullness(space: QueueSpace): number {
 export function reportQueues(state: State): QueueMetrics {
   const { usage } = measureSpace(state);
   const ranked: QueueSummary[] = [];
-  /** These have only their counts of past jobs, so no alert concerns them. */
+  /** Queues that hold only their counts of past jobs, so that no alert concerns them. */
   const unused: QueueSummary[] = [];
   let unmonitoredCount = 0;
   for (const queue of usage.listQueues()) {
@@ -98,15 +104,15 @@ export function reportQueues(state: State): QueueMetrics {
   return { queues, unmonitoredCount };
 }
 
-/** The worst first, without those whose severity is 0. */
+/** Sorts queues by descending severity, and leaves out those whose severity is 0. */
 function rank(queues: readonly QueueSummary[], severity: (queue: QueueSummary) => number): QueueSummary[] {
   return queues.filter((queue) => severity(queue) > 0).sort((a, b) => severity(b) - severity(a));
 }
 
 /**
- * A summary overstates a queue's age once workers have taken its oldest message. So this looks up the true
- * age of the queues that seem oldest, and corrects their summaries. If there are more, the next scrapes get
- * to the others.
+ * Ranks queues by the age of their oldest ready message, oldest first. A summary overstates that age once
+ * workers have taken the oldest message, so this looks up the true age of the queues that seem oldest, and
+ * corrects their summaries. If there are too many to look up, later scrapes reach the others.
  */
 function rankByAge({ databases, now }: State, queues: readonly QueueSummary[]): QueueSummary[] {
   const entries = databases.get(QUEUE_DATABASE)?.entries;

@@ -21,7 +21,8 @@ import { encodeRecord } from "./results.ts";
 import { StoredQueue } from "./stored_queue.ts";
 
 /**
- * A larger claim is read separately, because only a read waits until the node has memory for its response.
+ * The largest total size of claimed messages that is attached to the response to a claim. A larger claim is
+ * read separately, because only a read waits until the node has memory for its response.
  */
 const MAX_ATTACHED_BYTES = 64 * 1024;
 /** How many new messages a listing skips between pauses. About a millisecond of work. */
@@ -33,8 +34,9 @@ export function openQueue({ databases, now }: State, keys: QueueKeys): StoredQue
 }
 
 /**
- * A message changes its key with each state, so a client that read the index and then the message could miss
- * it.
+ * Looks up a queue message by id, and returns its encoded key and value, or nothing. This is one query
+ * because a message's key changes with each state, so a client that read the index and then the message could
+ * miss the message.
  */
 export function queryMessage(query: MessageQuery, getState: () => State): Iterable<Uint8Array> {
   const entry = findEntry(getState(), query);
@@ -42,7 +44,10 @@ export function queryMessage(query: MessageQuery, getState: () => State): Iterab
   return entry.length <= MAX_SMALL_RESPONSE_BYTES ? [entry.slice()] : queryLargeMessage(query, getState);
 }
 
-/** Copies nothing until the node has memory for the response. */
+/**
+ * Looks up a large queue message lazily, so that nothing is copied until the node has memory for the
+ * response.
+ */
 function* queryLargeMessage(query: MessageQuery, getState: () => State): Generator<Uint8Array> {
   const entry = findEntry(getState(), query)?.slice();
   if (entry !== undefined) yield entry;
@@ -66,9 +71,9 @@ export function readSmallClaim({ databases }: State, keys: QueueKeys, claim: num
 }
 
 /**
- * One page of a listing. Suppose that a loop retries each delayed job that it lists, and the job fails again.
- * It is then delayed until later than before, and so lies ahead of the listing. Pages therefore leave out the
- * messages that have entered the state after `upToVersion`.
+ * Yields one page of a listing of the queue's messages in one state. Pages leave out the messages that
+ * entered the state after `upToVersion`. Otherwise a loop that retries each delayed job that it lists might
+ * never end: a job that fails again is delayed until later than before, and so would be listed again.
  *
  * The page comes from a read view, so it ends however fast producers add messages.
  */

@@ -23,20 +23,25 @@ import { computeEntryBytes, EXPIRY_OVERHEAD_BYTES } from "./quota.ts";
 const RESERVE_FRACTION = 1 / 8;
 const QUEUE_FRACTION = 2 / 3;
 /**
- * Statistics outlive the messages, so a queue per request would fill the store with them. This is for each
- * kind.
+ * The fraction of the storage quota that each kind of queue statistics may use. Statistics outlive the
+ * messages, so an application that creates a queue per request would otherwise fill the store with them.
  */
 const STATISTICS_QUOTA_FRACTION = 1 / 32;
-/** The size to which a queue's activity grows in an hour, with up to 127 jobs a minute. */
+/**
+ * The space reserved for a queue's activity record: the size to which it grows in an hour, with up to 127
+ * jobs a minute.
+ */
 const ACTIVITY_BYTES = 128;
 
 /** How much of an error is kept even if its queue is full. */
 export const SHORT_ERROR_BYTES = 40;
-/** The size of a `Deliveries` with all its lapses and a short error. */
+/**
+ * The encoded size of a message's `Deliveries` with the maximum number of lapsed claims and a short error.
+ */
 const DELIVERIES_BYTES = 40 + SHORT_ERROR_BYTES;
 /**
- * A claim or a failure cannot be rejected, but makes a message larger: the smallest ones double. The space
- * for that, its headroom, is set aside when the message is accepted.
+ * The extra space that is set aside for each message when it is enqueued. Claiming or failing a message
+ * cannot be rejected, but makes the message larger: the smallest ones double.
  */
 export const MESSAGE_HEADROOM_BYTES = EXPIRY_OVERHEAD_BYTES + DELIVERIES_BYTES;
 
@@ -44,10 +49,10 @@ export type StatisticsKind = "activity" | "totals";
 
 /** What a node knows about a queue without reading it. Only `bytes` may affect the replicated state. */
 export class QueueSummary {
-  /** Its marker key, with one character for each byte. */
+  /** The queue's marker key (its database and name), as a string with one character for each byte. */
   readonly id: string;
   entryCount = 0;
-  /** Its size, without statistics and headroom. */
+  /** The queue's quota usage, without its statistics and the headroom reserved for its messages to grow. */
   bytes = 0;
   readyCount = 0;
   /** No ready message is older than this Unix time. Removing the oldest one does not update it. */
@@ -73,20 +78,26 @@ export function parseQueueKeys({ id }: QueueSummary): QueueKeys {
  * writes, and are right after a snapshot is loaded or a database's queues are dropped.
  */
 export class QueueUsage {
-  /** All entries, with their headroom. */
+  /** The quota usage of all entries of the queue database, plus the headroom reserved for them to grow. */
   reservedBytes = 0;
   readonly statisticsBytes: Record<StatisticsKind, number> = { activity: 0, totals: 0 };
-  /** The failed messages of all queues. */
+  /** The number of failed messages in all queues. */
   failedCount = 0;
-  /** The queues that have entries, by id. `#current` is added or removed only when it is saved. */
+  /**
+   * The queues that have entries, by id. The queue in `#current` is added or removed only by `#saveCurrent`.
+   */
   readonly #queues = new Map<string, QueueSummary>();
   /**
-   * The queue that was used last. A command writes many keys of one queue, and parsing each would slow it
-   * down.
+   * A cache of the queue that was used last. A command writes many keys of one queue, and parsing each key
+   * would slow the command down.
    */
   #current: { readonly keys: QueueKeys; readonly queue: QueueSummary } | undefined;
 
-  /** @param sign 1 for an entry that is added, and -1 for one that is removed */
+  /**
+   * Updates the totals for one entry of the queue database.
+   *
+   * @param sign 1 for an entry that is added, and -1 for one that is removed
+   */
   count({ key, value }: KeyValue, version: number, hasExpiry: boolean, sign: 1 | -1): void {
     const { keys, queue } = this.#select(key);
     const bytes = computeEntryBytes(key.length + value.length, hasExpiry);
@@ -150,7 +161,10 @@ export class QueueUsage {
   }
 }
 
-/** The part of a message's headroom that it has not used yet. */
+/**
+ * How many bytes a stored message may still grow by when it is claimed or fails, out of
+ * `MESSAGE_HEADROOM_BYTES`.
+ */
 function measureHeadroom(value: Uint8Array, hasExpiry: boolean): number {
   return Math.max(0, DELIVERIES_BYTES - measureDeliveries(value)) + (hasExpiry ? 0 : EXPIRY_OVERHEAD_BYTES);
 }
@@ -166,12 +180,12 @@ function measureDeliveries(value: Uint8Array): number {
   return reader.offset;
 }
 
-/** Applies the rule to the store as it is now. */
+/** Computes how much of the storage quota each queue may use, given the store's current usage. */
 export class QueueSpace {
   readonly usage: QueueUsage;
   /**
-   * What all queues together could still take. It is negative if ordinary data has grown since they filled
-   * up.
+   * How many more bytes all queues together could use. It is negative if ordinary data has grown since the
+   * queues filled up.
    */
   readonly freeBytes: number;
   readonly #quotaBytes: number;
@@ -184,9 +198,9 @@ export class QueueSpace {
   }
 
   /**
-   * The size that a queue may have.
+   * The maximum size in bytes that a queue may have now.
    *
-   * @param takenBytes what the same command takes besides: headroom, and messages of other queues
+   * @param takenBytes the space that the same command needs otherwise: headroom, and messages of other queues
    */
   computeLimitBytes(keys: QueueKeys, takenBytes = 0): number {
     const availableBytes = this.usage.measure(keys) + this.freeBytes - takenBytes;

@@ -15,26 +15,48 @@
 import { ByteReader, ByteWriter, type ClientResponse, text } from "../../packraft/mod.ts";
 import { formatSize } from "../text/mod.ts";
 
-/** A key's record, its slots in the hash index and the key order, and its length prefixes. */
+/**
+ * The bytes charged to the quota per key, besides its key and value. They cover the key's record, its slots
+ * in the hash index and the key order, and its length prefixes.
+ */
 export const KEY_OVERHEAD_BYTES = 80;
-/** The object and heap slot of a key with a TTL, a deadline or a lease. */
+/**
+ * The extra bytes charged to the quota for a key with a TTL, a deadline or a lease. They cover its expiry
+ * object and heap slot.
+ */
 export const EXPIRY_OVERHEAD_BYTES = 176;
 export const LEASE_OVERHEAD_BYTES = 512;
-/** The initial tables of a named database. */
+/** The bytes charged to the quota for each non-empty named database. They cover its initial tables. */
 export const DATABASE_OVERHEAD_BYTES = 48 * 1024;
-/** How far history may exceed the quota after deletes, whose undo records are larger than what they free. */
+/**
+ * How far history may exceed the storage quota, as a fraction of the quota. Deletes cause such an excess,
+ * because their undo records are larger than what they free.
+ */
 export const MAX_HISTORY_EXCESS_FRACTION = 0.25;
-/** An undo log below this part of the quota is evicted only once no larger one is left. */
+/**
+ * Undo logs that are smaller than this fraction of the storage quota are evicted only when no log of at least
+ * that size is left to evict.
+ */
 export const SPARED_HISTORY_FRACTION = 0.01;
 
-/** No other result starts with this byte. */
+/**
+ * The first byte of a command result that reports a full store or queue. No other result starts with this
+ * byte.
+ */
 const QUOTA_MARKER = 0xff;
 const STORE_FULL = 0, QUEUE_FULL = 1;
-/** A queue's name is cut short, so that the result stays within its size limit. */
+/**
+ * Database and queue names in a "queue full" result are truncated to this length, so that the result stays
+ * within its size limit.
+ */
 const MAX_NAME_LENGTH = 100;
 const NAME = text({ max: 3 * MAX_NAME_LENGTH });
 
-/** @param contentBytes the combined length of the key and the value */
+/**
+ * The number of bytes that one entry counts towards the storage quota.
+ *
+ * @param contentBytes the combined length of the key and the value
+ */
 export function computeEntryBytes(contentBytes: number, hasExpiry: boolean): number {
   return contentBytes + KEY_OVERHEAD_BYTES + (hasExpiry ? EXPIRY_OVERHEAD_BYTES : 0);
 }

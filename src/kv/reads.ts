@@ -50,9 +50,9 @@ const INITIAL_BUFFER_BYTES = 1_024;
 const BEFORE_ANY_EXPIRY: StoreTime = { timeMs: -1, elapsedMs: -1, index: 0, cutoffs: [] };
 
 /**
- * Reads hide the keys that have expired by this time. A queue message whose key has expired is not gone, but
- * waits to be moved to its next state. If 100,000 fall due together, that takes a while, and counts and lists
- * must not omit them.
+ * The time against which reads of this store hide expired keys. In the queue database they hide none: a
+ * message whose key has expired is not gone, but waits to be moved to its next state. If 100,000 messages
+ * fall due together, moving them takes a while, and counts and lists must not omit them.
  */
 function getReadTime(entries: EntryStore, state: KeyValueState): StoreTime {
   return entries.queueUsage === undefined ? state.now : BEFORE_ANY_EXPIRY;
@@ -69,8 +69,8 @@ export function queryRanges(read: Read, getState: () => KeyValueState): Iterable
 }
 
 /**
- * The fast path, without a read view. Returns undefined if the result is too large or expired keys might have
- * to be skipped.
+ * Runs a range query in one step, without a read view. This is the fast path. Returns undefined if the result
+ * is too large or expired keys might have to be skipped.
  */
 function readEagerly(
   { database, ranges }: Read,
@@ -110,7 +110,10 @@ function findOne(store: EntryStore, { from, select }: Range, now: StoreTime): Fo
     : { entries: select === "count" ? [] : [entry], total: 1 };
 }
 
-/** Returns undefined early if the result cannot fit. */
+/**
+ * Reads a range without a read view. Returns undefined if the result would exceed `maxCount` or `maxBytes`,
+ * or if expired keys might have to be skipped.
+ */
 function findSome(
   store: EntryStore,
   range: Range,
@@ -164,7 +167,10 @@ function encodeRangeResult(
   return shared.length > maxBytes ? undefined : arena.copy(shared.view());
 }
 
-/** Looks up the database when the first result is pulled, because it may have been dropped by then. */
+/**
+ * Runs a range query as its results are pulled. The database is looked up when the first result is pulled,
+ * because it may have been dropped by then.
+ */
 function* readLazily(read: Read, getState: () => KeyValueState): Generator<Uint8Array> {
   const source = startRead(read, getState);
   if (Array.isArray(source)) return yield* source;
@@ -199,7 +205,11 @@ function* readLazily(read: Read, getState: () => KeyValueState): Generator<Uint8
 
 type ScannedEntry = EntryView & { readonly revisions?: Uint8Array };
 
-/** @param metadata has the same keys in the same order, except for those that are older than the history */
+/**
+ * Adds each scanned entry's encoded revisions from the history's metadata.
+ *
+ * @param metadata has the same keys in the same order, except for those that are older than the history
+ */
 function* joinRevisions(scan: Iterable<EntryView>, metadata: Iterator<EntryView>): Generator<ScannedEntry> {
   const copyNext = () => {
     const { done, value } = metadata.next();
@@ -214,8 +224,9 @@ function* joinRevisions(scan: Iterable<EntryView>, metadata: Iterator<EntryView>
 }
 
 /**
- * Returns the results if they are small, or else the store to scan. Kept out of the generator, whose frame
- * would pin all databases for a slow reader after a snapshot restore.
+ * Returns a query's results if they are small, or else the store to scan. This is separate from `readLazily`,
+ * whose generator frame would otherwise keep all databases in memory for a slow reader after a snapshot
+ * restore.
  */
 function startRead(
   read: Read,
@@ -256,7 +267,7 @@ class RangePaginator {
   readonly #now: StoreTime;
   readonly #elapsedMs: number;
   #entries = new ByteWriter(INITIAL_BUFFER_BYTES);
-  /** The number of entries in the current page, and in the range so far. */
+  /** The number of entries in the current page. `#count` is the number in all pages so far. */
   #written = 0;
   #count = 0;
 
@@ -267,7 +278,10 @@ class RangePaginator {
     this.#elapsedMs = elapsedMs;
   }
 
-  /** Yields thunks, because the caller's loop would retain a yielded page (see `response_pages.ts`). */
+  /**
+   * Splits a scan into pages. It yields functions that each build a page, because the caller's loop would
+   * keep a yielded page in memory (see `response_pages.ts`).
+   */
   *pages(scan: Iterable<ScannedEntry>): Generator<() => Uint8Array> {
     const { limit, select } = this.#range;
     const finishPage = () => this.#finish(false, false);
@@ -293,7 +307,10 @@ class RangePaginator {
     yield () => this.#finish(true, hasMore);
   }
 
-  /** A maximum-size value needs its own page to stay within the protocol's limit. */
+  /**
+   * Whether an entry can be added to the current page. A maximum-size value needs its own page to stay within
+   * the protocol's limit.
+   */
   #fits({ bytes }: EntryView): boolean {
     const { length } = this.#entries;
     const isTooLong = this.#range.select === "entries" && length + bytes.length > MAX_VALUE_BYTES;
@@ -318,7 +335,8 @@ class RangePaginator {
 }
 
 /**
- * Writes a packraft STORED_ENTRY up to its revisions. The key and value are already stored in wire format.
+ * Writes the fields of a packraft STORED_ENTRY that precede its revisions. The key and value are already
+ * stored in wire format.
  */
 function writeEntry(
   writer: ByteWriter,
@@ -380,7 +398,10 @@ export function* listDatabases(getState: () => KeyValueState): Generator<Uint8Ar
   yield* createDatabaseReports(getState()).map((report) => encodeRecord(DATABASE_REPORT, report));
 }
 
-/** A database without keys comes last if its history still uses space, so that an operator can find it. */
+/**
+ * Reports the size of each non-empty database. Databases without keys are listed last if their history still
+ * uses space, so that an operator can find them.
+ */
 function createDatabaseReports({ databases, histories }: KeyValueState): DatabaseReport[] {
   const reports = databases.inUse().map(({ name, entries }) => ({
     database: name,

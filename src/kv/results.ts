@@ -29,7 +29,10 @@ const DEFAULT_RESULT: AtomicResult = {
   deletedCount: 0,
   sums: [],
 };
-/** Encoded once, because it is the most common result. */
+/**
+ * The result of a successful command with nothing else to report. It is encoded once, because it is the most
+ * common result.
+ */
 export const DONE = encodeResult({});
 /** The result of an unknown or malformed command, which has no effect. */
 export const INVALID_COMMAND = encodeRejection("invalidCommand");
@@ -63,14 +66,20 @@ function encodeAfterDone<T>(codec: Codec<T>, result: T): Uint8Array {
   return shared.finish();
 }
 
-/** For query results and events only: a cached command result would pin a whole arena block. */
+/**
+ * Encodes a value into a shared arena. Use it only for short-lived bytes, such as query results and events. A
+ * command's result is cached for retries, and would pin a whole arena block.
+ */
 export function encodeRecord<T>(codec: Codec<T>, value: T): Uint8Array {
   shared.reset();
   codec.write(shared, value);
   return arena.copy(shared.view());
 }
 
-/** Writes encoded RevisionFields, which a database without history lacks. */
+/**
+ * Writes a key's encoded RevisionFields, or zeros if `revisions` is undefined because the database has no
+ * history.
+ */
 export function writeRevisions(writer: ByteWriter, revisions: Uint8Array | undefined): void {
   if (revisions !== undefined) return writer.raw(revisions);
   for (let field = 0; field < 3; field++) writer.u8(0);

@@ -45,7 +45,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return "drafty";
   }
 
-  /** Skips the defensive copy: tests verify that this state machine never modifies a command. */
+  /**
+   * Returns the command itself instead of a defensive copy. Tests verify that this state machine never
+   * modifies a command.
+   */
   override isolateCommand(this: void, command: Uint8Array): Uint8Array {
     return command;
   }

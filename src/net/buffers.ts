@@ -9,7 +9,10 @@ import { ByteWriter } from "../../packraft/mod.ts";
 const INITIAL_BYTES = 4 * 1024;
 /** Maximum total size of the free list. */
 const MAX_FREE_BYTES = 4 * 1024 * 1024;
-/** Largest pooled buffer. Fits one iteration's responses, allowing for growth by doubling. */
+/**
+ * The size of the largest buffer that is returned to the pool. It fits the responses of one event loop
+ * iteration, allowing for growth by doubling.
+ */
 const MAX_POOLED_BYTES = 1280 * 1024;
 
 export class ResponseBuffers {
@@ -49,7 +52,10 @@ export function free(writer: ByteWriter): void {
 export class ReadBuffers {
   readonly #sizes: { readonly sizeBytes: number; leftCount: number; readonly free: Uint8Array[] }[];
 
-  /** @param sizes without a `count`, every connection can have one. The last is lent only for a burst. */
+  /**
+   * @param sizes the buffer sizes, smallest first. `count` limits how many buffers of a size exist; without
+   * it, every connection can have one. A connection holds the largest size only during a burst.
+   */
   constructor(...sizes: readonly { readonly kib: number; readonly count?: number }[]) {
     this.#sizes = sizes.map(({ kib, count = Infinity }) => ({
       sizeBytes: kib * 1024,
@@ -58,7 +64,10 @@ export class ReadBuffers {
     }));
   }
 
-  /** Adapts a connection's buffers, one per size, to its last read. Returns the one for its next read. */
+  /**
+   * Moves a connection to a larger or smaller read buffer, depending on how much its last read returned.
+   * `held` has the connection's buffers, one per size. Returns the buffer for the next read.
+   */
   adapt(held: Uint8Array[], readBytes: number, mayGrow: boolean): Uint8Array {
     const next = this.#sizes[held.length];
     if (next === undefined) {
@@ -70,7 +79,10 @@ export class ReadBuffers {
     return held.at(-1)!;
   }
 
-  /** They must no longer be in use. */
+  /**
+   * Releases a connection's read buffers, except for the first `keptCount`. The released buffers must no
+   * longer be in use.
+   */
   release(held: Uint8Array[], keptCount = 0): void {
     while (held.length > keptCount) {
       const buffer = held.pop()!;

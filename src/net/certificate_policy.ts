@@ -67,7 +67,10 @@ export interface HttpCertificate {
   readonly problem?: string;
 }
 
-/** Returns undefined if the client presented none. */
+/**
+ * Determines the name that an HTTP client's certificate proves, or the problem with the certificate. Returns
+ * undefined if the client presented none.
+ */
 export function checkHttpCertificate(
   stream: Pick<ByteStream, "verification">,
   trust: TrustConfig,

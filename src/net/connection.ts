@@ -22,18 +22,31 @@ import {
 } from "../runtime/mod.ts";
 import { free, type ReadBuffers, type ResponseBuffers } from "./buffers.ts";
 
-/** Larger input and output wait as bulk work, so that a single request does not queue behind thousands. */
+/**
+ * Reads of this size or more can be deferred as bulk work, so that a single request does not queue behind
+ * thousands. `SMALL_WRITE_BYTES` is the threshold for output.
+ */
 const SMALL_READ_BYTES = 4 * 1024;
 const SMALL_WRITE_BYTES = 32 * 1024;
-/** A heartbeat, a vote or an acknowledgement. It never waits. */
+/**
+ * Input of up to this size on a Raft connection is processed immediately, without waiting for the scheduler.
+ * It is enough for a heartbeat, a vote or an acknowledgement.
+ */
 const LONE_MESSAGE_BYTES = 512;
-/** The cost of a frame or a write, in addition to its size. */
+/**
+ * The CPU cost that is charged to the scheduler for each frame or write, in addition to its size. It is given
+ * as the number of bytes that take as long to process.
+ */
 const STEP_COST_BYTES = 256;
 /**
- * Closing a socket with unread input resets it, and the client could lose the last response (RFC 9112, 9.6).
+ * How long a finished connection keeps discarding input before it closes. Closing a socket with unread input
+ * resets it, and the client could lose the last response (RFC 9112, 9.6).
  */
 const LINGER_MS = 250;
-/** Buffers grow by doubling, and the outgrown ones occupy memory until the next GC. */
+/**
+ * The estimated bytes of memory per byte of buffered output. Buffers grow by doubling, and the outgrown ones
+ * occupy memory until the next GC.
+ */
 export const MEMORY_PER_BYTE = 2;
 
 /** The protocol state of a connection. It does no I/O: it appends to `Connection.output` and calls `wake`. */
@@ -47,9 +60,12 @@ export interface Session {
   receiveEnd?(): void;
   /** Called whenever the socket can take a write. Large responses and watches are produced only then. */
   fill?(): void;
-  /** Appends something that clients ignore, if the protocol has such a thing. */
+  /** Appends a keepalive message that clients ignore to the output, if the protocol has one. */
   ping?(): void;
-  /** Stops accepting requests, and finishes when the open ones have. Without it, the connection is closed. */
+  /**
+   * Stops accepting requests, and finishes the session once the open ones are done. If a session lacks this
+   * method, its connection is closed immediately.
+   */
   shutdown?(): void;
   /** Releases everything that the session holds. */
   close?(): void;
@@ -59,17 +75,20 @@ export interface Session {
   readonly pendingBytes?: number;
   /** Whether to close the connection once the output has been written. */
   readonly isFinished?: boolean;
-  /** Whether the client may still be sending then. */
+  /**
+   * Whether the client may still be sending when the session finishes. If so, the connection lingers briefly
+   * before it closes.
+   */
   readonly expectsInput?: boolean;
   /** Whether the client has authenticated. It then gets larger buffers and longer timeouts. */
   readonly isAccepted?: boolean;
   /** Whether the client is waiting for this node, which exempts it from eviction and the idle timeout. */
   readonly hasPendingResponses?: boolean;
-  /** Whether its input has Raft's priority. */
+  /** Whether the session's input is scheduled with Raft's priority. */
   readonly isRaft?: boolean;
 }
 
-/** A connection's listener. */
+/** What a connection needs from the `Listener` that accepted it. */
 export interface ConnectionHost {
   readonly timers: Timers;
   readonly scheduler: Scheduler;
@@ -82,30 +101,48 @@ export interface ConnectionHost {
   onInput(connection: Connection, deltaBytes: number): void;
   onClose(connection: Connection): void;
   onFailure(connection: Connection, error: unknown): void;
-  /** May close any connection, so it is never called from within a session. */
+  /**
+   * Evicts connections while unauthenticated clients hold too much memory. It may close any connection, so it
+   * is never called from within a session.
+   */
   enforceMemoryLimit(): void;
   evict(connection: Connection, kind: "capacity" | "stalled", detail: string): void;
   warn(kind: string, message: string, luid?: string): void;
 }
 
-/** Discards the input while the last output is sent. */
+/**
+ * The placeholder session of a connection that is closing or has no session yet. It discards the input while
+ * the last output is sent.
+ */
 const FINISHED: Session = { receive: (_bytes, _start, end) => end, isFinished: true, expectsInput: true };
 
 export class Connection implements StreamHandler {
   readonly luid: string;
   readonly stream: ByteStream;
   readonly host: ConnectionHost;
-  /** Its incomplete frame, and what its session holds. */
+  /** The memory account for the connection's incomplete frame and for what its session holds. */
   readonly account: Account;
-  /** Its output. A session may replace it with an account of its own before it writes. */
+  /**
+   * The memory account for the connection's buffered output. A session may replace it with an account of its
+   * own before it writes.
+   */
   outputAccount: Account;
-  /** Set if the connection authenticates as a whole. Invalid ones may become valid after a token reload. */
+  /**
+   * The client's credentials, if the protocol authenticates the whole connection and not each request.
+   * Invalid credentials may become valid after a token reload.
+   */
   credentials: Credentials | undefined;
-  /** Every identity that those have had. Requests started under an earlier one may still be active. */
+  /**
+   * Every identity that this connection has authenticated as, if the protocol authenticates whole
+   * connections. Requests started under an earlier one may still be active.
+   */
   identities: readonly Identity[] = [];
   /** Time of the last read or completed write. Initially the time of connecting. */
   lastContactMs: number;
-  /** When the last write started, and how many have. */
+  /**
+   * When the last write other than a keepalive started. `writeCount` is the number of writes that have
+   * started.
+   */
   lastWriteMs = -Infinity;
   writeCount = 0;
   /** Start time, time of the latest read and received size of the current incomplete frame. */
@@ -115,7 +152,10 @@ export class Connection implements StreamHandler {
   isPaused = false;
   isClosed = false;
   #session = FINISHED;
-  /** The last is in use, and its unprocessed input is between `#start` and `#end`. */
+  /**
+   * The connection's read buffers, smallest first. The last is in use, and its unprocessed input is between
+   * `#start` and `#end`.
+   */
   readonly #inputs: Uint8Array[] = [];
   #start = 0;
   #end = 0;
@@ -146,14 +186,14 @@ export class Connection implements StreamHandler {
     return this.#session;
   }
 
-  /** Closes the previous session. The new one gets the rest of the input. */
+  /** Replaces the session and closes the previous one. The new session gets the rest of the input. */
   set session(session: Session) {
     const previous = this.#session;
     this.#session = session;
     previous.close?.();
   }
 
-  /** The bytes of the next write. */
+  /** The buffer for the next write, to which the session appends its output. */
   get output(): ByteWriter {
     if (this.#nextWrite !== undefined) return this.#nextWrite;
     const { share } = this.outputAccount;
@@ -161,7 +201,7 @@ export class Connection implements StreamHandler {
     return this.#nextWrite = this.host.writeBuffers.acquire(isMemoryLow);
   }
 
-  /** Includes the write in flight. */
+  /** The number of buffered output bytes, including the write in flight. */
   get unsentBytes(): number {
     return (this.#nextWrite?.length ?? 0) + (this.#currentWrite?.length ?? 0);
   }
@@ -170,7 +210,10 @@ export class Connection implements StreamHandler {
     return this.#lastEventWrite >= this.writeCount + (this.#currentWrite === undefined ? 1 : 0);
   }
 
-  /** Call before adding watch events to `output`. All output counts as events until those have been sent. */
+  /**
+   * Marks the next write as containing watch events. Call it before adding events to `output`. For memory
+   * accounting, all buffered output counts as events until that write has completed.
+   */
   startEvents(): void {
     this.#lastEventWrite = this.writeCount + 1;
   }
@@ -204,7 +247,10 @@ export class Connection implements StreamHandler {
     this.#scheduleInput();
   }
 
-  /** Scheduled, like the end of the input: a proxy that fails ends thousands of connections together. */
+  /**
+   * Closes the connection after a socket error. The close goes through the scheduler, because a proxy that
+   * fails ends thousands of connections together.
+   */
   onError(): void {
     this.#schedule(false, () => this.close());
   }
@@ -239,8 +285,9 @@ export class Connection implements StreamHandler {
   };
 
   /**
-   * Only an incomplete frame starts the frame timeout. Input that this node has not processed yet does not,
-   * so that the node's own delay cannot time a client out.
+   * Records that input has been processed, and updates the incomplete frame's timing and memory charge. Only
+   * an incomplete frame starts the frame timeout. Input that this node has not processed yet does not, so
+   * that the node's own delay cannot time a client out.
    */
   recordRead(completedFrame: boolean, pendingBytes: number): void {
     const deltaBytes = pendingBytes - (this.incomplete?.bytes ?? 0);
@@ -388,7 +435,8 @@ export class Connection implements StreamHandler {
   }
 
   /**
-   * Runs `work` unless the connection has closed. A bug that a client can trigger costs only its connection.
+   * Runs `work` unless the connection has closed. If `work` throws, this reports the error and closes the
+   * connection, so that a bug that a client can trigger affects only that client.
    */
   guard(work: () => void): void {
     try {

@@ -39,9 +39,15 @@ export interface ConnectionLimits {
 }
 
 interface ConnectionTableOptions extends ConnectionLimits {
-  /** For messages. On the ports for clients, it is also the setting for `maxConnections`. */
+  /**
+   * The name of the port's connection limit, for messages. On the client and HTTP ports, it is also the name
+   * of the setting for `maxConnections`.
+   */
   readonly name: "client_connections" | "peer_connections" | "http_connections";
-  /** The memory and descriptors that connections with a slot share with those of the other port. */
+  /**
+   * A pool of connection slots that the client and HTTP ports share. It limits the memory and file
+   * descriptors of their authenticated connections together.
+   */
   readonly sharedPool: Pool;
   /** Timeout for a frame to complete and, by default, for the first one to start. */
   readonly frameTimeoutMs: number;
@@ -66,7 +72,10 @@ export interface ConnectionCounts {
   /** Currently open connections, including the `new` ones. */
   readonly open: number;
   readonly new: number;
-  /** `accepted` and `closed` are totals since startup. `closed` counts only evictions and timeouts. */
+  /**
+   * The number of connections accepted since startup. `closed` is also a total since startup, but counts only
+   * evictions and timeouts.
+   */
   readonly accepted: number;
   readonly closed: Readonly<Record<CloseKind, number>>;
   /** Bytes currently buffered in incomplete frames. */
@@ -76,21 +85,33 @@ export interface ConnectionCounts {
 /** File descriptors to leave free for files, peer links and the runtime. */
 const RESERVED_DESCRIPTORS = 64;
 const SHORTAGE_MS = 60_000;
-/** Time for closed connections to release their descriptors. Must be shorter than the accept backoff. */
+/**
+ * The minimum interval between two rounds of closing connections for lack of file descriptors, so that closed
+ * connections have time to release theirs. It must be shorter than the accept backoff.
+ */
 const SHED_COOLDOWN_MS = 40;
 /** A sweep that is later than this indicates that the process stalled. */
 const STALL_THRESHOLD_MS = 100;
-/** Each of these that arrives gives a frame another second, so a slow link is not mistaken for slowloris. */
+/**
+ * An incomplete frame's timeout grows by a second each time this many more bytes arrive, but never beyond
+ * `frameTimeoutMs` after its last progress. A slow link is thus not mistaken for a slowloris attack.
+ */
 const MIN_BYTES_PER_SECOND = 64 * 1024;
-/** These bound the work of an eviction and of the sweeps in a large table. */
+/**
+ * The most connections of a group that are examined to find the idlest, which bounds the work of an eviction
+ * in a large table. `SWEPT_PER_MS` bounds the work of the sweeps.
+ */
 const MAX_EXAMINED = 512;
 const SWEPT_PER_MS = 20;
 /**
- * Connections that opened together fall quiet together. Their keepalives, and so the replies, are spread at
- * this rate.
+ * The maximum rate of keepalives. Connections that opened together fall quiet together, so their keepalives,
+ * and thus the replies, must be spread out.
  */
 const KEEP_ALIVES_PER_MS = 2;
-/** Leaves time for the next sweep, which can be a frame timeout away. */
+/**
+ * How long a connection must be quiet before a sweep sends it a keepalive. It is less than `KEEP_ALIVE_MS`
+ * because the next sweep can be a frame timeout away.
+ */
 const QUIET_MS = KEEP_ALIVE_MS - 5_000;
 const MIN_KEEP_ALIVE_INTERVAL_MS = 100;
 
@@ -161,8 +182,9 @@ export class ConnectionTable {
   }
 
   /**
-   * Charges a connection to the token that it authenticated with. At a limit, evicts the idlest of those it
-   * may replace. If all are busy, returns the reason with which the caller must reject this one.
+   * Gives a connection a slot, charged to the token that it authenticated with. At a limit, it evicts the
+   * idlest connection that this token may replace. If all of those are busy, it returns the reason with which
+   * the caller must reject the new connection.
    */
   assignSlot(connection: Connection, holder: ShareHolder, socketCount = 1): string | undefined {
     this.#release(connection);
@@ -170,8 +192,8 @@ export class ConnectionTable {
   }
 
   /**
-   * The connections whose slots a token at its limit may take: its own and, for an admin, those of the
-   * greediest.
+   * The groups of connections whose slots a token at its limit may take: its own and, for an admin, those of
+   * the token with the most connections.
    */
   findReplaceable({ name, role }: ShareHolder): Set<Connection>[] {
     const own = this.#byToken.get(name) ?? new Set<Connection>();
@@ -255,7 +277,12 @@ export class ConnectionTable {
     return this.#reducedLimit ?? this.#options.maxConnections;
   }
 
-  /** @param deltaBytes the change in the size of its incomplete frame */
+  /**
+   * Updates the table after a connection has processed input, and evicts connections if incomplete frames
+   * hold too much memory.
+   *
+   * @param deltaBytes the change in the size of the connection's incomplete frame
+   */
   recordInput(connection: Connection, deltaBytes: number): void {
     if (this.#new.size > 0 && connection.hasCompletedFrame && connection.session.isAccepted) {
       this.#establish(connection);
@@ -267,7 +294,8 @@ export class ConnectionTable {
   }
 
   /**
-   * Bounds the memory held by clients that start large frames and never finish them. The oldest incomplete
+   * Closes one connection if incomplete frames exceed the pool's capacity, and returns whether it did. This
+   * bounds the memory held by clients that start large frames and never finish them. The oldest incomplete
    * frame of the token that holds the most is evicted first, since a real client finishes quickly.
    */
   #evictIncomplete(pool: Pool): boolean {
@@ -328,8 +356,8 @@ export class ConnectionTable {
   }
 
   /**
-   * Serves the quietest connections that cannot wait for the next regular sweep. Returns how soon the others
-   * need one.
+   * Sends keepalives on a limited number of the connections that are due for one, quietest first. Returns the
+   * milliseconds until the others need another sweep, or Infinity if there are none.
    */
   #sendKeepAlives(nowMs: number): number {
     const dueSinceMs = nowMs - QUIET_MS;
@@ -341,9 +369,9 @@ export class ConnectionTable {
   }
 
   /**
-   * After a process stall, timers fire before sockets are read, so active clients look idle. A late sweep is
-   * therefore postponed by its lateness, but only once: a node that is always late must still enforce
-   * timeouts.
+   * Schedules the next sweep. After a process stall, timers fire before sockets are read, so active clients
+   * look idle. A late sweep is therefore postponed by its lateness, but only once: a node that is always late
+   * must still enforce timeouts.
    */
   #sweepAfter(waitMs: number): void {
     const { timers, frameTimeoutMs } = this.#options;
@@ -397,7 +425,10 @@ export class ConnectionTable {
   }
 }
 
-/** The idlest connection without pending responses. Of a large group, each call examines the next part. */
+/**
+ * Finds a group's idlest connection that has no pending responses. In a large group, each call examines only
+ * the next `MAX_EXAMINED` connections.
+ */
 function findIdlest(group: Set<Connection>): Connection | undefined {
   let idlest: Connection | undefined;
   for (const connection of group.values().take(MAX_EXAMINED).toArray()) {

@@ -7,9 +7,16 @@ import { countRequests, type Packet, type PacketReader, PackraftError } from "..
 import type { Connection, Session } from "./connection.ts";
 import { formatProtocolError, respondToWrongPort } from "./wrong_port.ts";
 
-/** Allows about 1,000 packets per turn. Small ones cost CPU time too: 8,000 pipelined reads took 100 ms. */
+/**
+ * The CPU cost that is charged to the scheduler for each packet, as the number of bytes that take as long to
+ * process. It allows about 1,000 packets per event loop iteration. Small packets cost CPU time too: 8,000
+ * pipelined reads took 100 ms.
+ */
 const PACKET_COST_BYTES = 2_816;
-/** For each additional put in a packet. */
+/**
+ * The CPU cost that is charged to the scheduler for each put in a packet after the first, as the number of
+ * bytes that take as long to process.
+ */
 const PUT_COST_BYTES = 128;
 
 export abstract class PacketSession implements Session {
@@ -21,7 +28,7 @@ export abstract class PacketSession implements Session {
     this.reader = reader;
   }
 
-  /** The packet may be a view of the connection's read buffer. */
+  /** Handles one complete packet. The packet's bytes may be views of the connection's read buffer. */
   protected abstract handle(packet: Packet): void;
 
   get pendingBytes(): number {

@@ -7,7 +7,10 @@
 import { encodePacket, type PackraftError } from "../../packraft/mod.ts";
 import type { Connection } from "./connection.ts";
 
-/** Lets an HTTP/2 client open its first stream. */
+/**
+ * The delay between the SETTINGS frame and the error response, which lets an HTTP/2 client open its first
+ * stream.
+ */
 const PAUSE_MS = 250;
 
 const USE_HTTP_PORT = "wrong port: this one serves drafty's binary protocol; use http_port (default 9101)";
@@ -15,18 +18,18 @@ const USE_CLIENT_PORT = "this is the peer port";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
-/** RFC 9113, 4.1, for a payload of under 256 bytes. */
+/** Encodes an HTTP/2 frame (RFC 9113, 4.1) with a payload of under 256 bytes. */
 function encodeFrame(type: number, flags: number, stream: number, payload: Iterable<number>): number[] {
   const bytes = [...payload];
   return [0, 0, bytes.length, type, flags, 0, 0, 0, stream, ...bytes];
 }
 
-/** RFC 7541, 6.2.2, for ASCII strings of under 127 bytes. */
+/** Encodes a literal HPACK field (RFC 7541, 6.2.2) from ASCII strings of under 127 bytes. */
 function encodeField(name: string, value: string): number[] {
   return [0, name.length, ...encode(name), value.length, ...encode(value)];
 }
 
-/** The writes for each kind of client. */
+/** The "wrong port" response for each detected protocol, as a sequence of writes. */
 const RESPONSES: Partial<Record<NonNullable<PackraftError["detected"]>, readonly Uint8Array[]>> = {
   http: [encode(
     "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n" +
@@ -64,7 +67,10 @@ export function formatProtocolError({ detected, message }: PackraftError): strin
   return `${message}; the client should use ${detected === "request" ? "client_port" : "http_port"}`;
 }
 
-/** Closes a connection that has been sent nothing yet, after a response if its protocol is recognized. */
+/**
+ * Closes a connection to which nothing has been sent yet. If the client's protocol was recognized, it first
+ * sends a response that says that this is the wrong port.
+ */
 export function respondToWrongPort(connection: Connection, { detected }: PackraftError): void {
   const [first, second] = (detected && RESPONSES[detected]) ?? [];
   if (first === undefined) return connection.close();

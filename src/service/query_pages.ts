@@ -7,15 +7,15 @@ import type { QueryResult } from "../calls/mod.ts";
 import { paginate, PAUSE } from "../state_machine/mod.ts";
 import type { ReplicaReader } from "./replica_reader.ts";
 
-/** See `StoreService`. */
+/** The part of `StoreService` that `QueryPages` needs. */
 type Store = Pick<ReplicaReader, "machine"> & {
   readonly reader: ReplicaReader;
   readonly closed: AbortSignal;
 };
 
 /**
- * Holds a read view until it ends or `return` is called. Not a generator, which would retain its previous
- * page.
+ * Iterates over the pages of a query's result. It holds a read view until the last page has been read or
+ * `return` is called. It is not a generator, because a generator would retain its previous page.
  */
 export class QueryPages implements AsyncIterableIterator<QueryResult> {
   /** The whole result, if it has only one page. */

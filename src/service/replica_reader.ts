@@ -1,5 +1,6 @@
 /**
- * What all identities share: the read barrier, the wait for the local apply, and one timer for all deadlines.
+ * The part of the service that all identities share: read barriers (Raft's ReadIndex), waiting until a write
+ * has been applied locally, and one timer for all deadlines.
  *
  * @module
  */
@@ -16,24 +17,32 @@ import { MAX_OPEN_BATCHES } from "../raft/mod.ts";
 import { type Platform, type Priority, Semaphore, type Timers } from "../runtime/mod.ts";
 import { mayHaveLeft, type Presence, type ServiceBackend } from "./requests/mod.ts";
 
-/** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
+/**
+ * The default timeout of a read or write. It must be below typical proxy timeouts (30 s or more), because a
+ * proxy's 5xx response would make clients resend a write.
+ */
 export const REQUEST_TIMEOUT_MS = 20_000;
-/** How often deadlines and signals are checked, and a rejected barrier is retried. */
+/**
+ * The interval at which waiting requests are checked for deadlines and aborts, and a rejected read index
+ * request is retried.
+ */
 const SWEEP_MS = 20;
 /**
- * A barrier stays open until its read index is applied, even after its reads have timed out. Without a limit,
- * they would pile up on a node that lags.
+ * The most read barriers (read index requests) that may be outstanding. A barrier stays open until its read
+ * index is applied, even after its reads have timed out. Without a limit, barriers would pile up on a node
+ * that lags.
  */
 const MAX_OPEN_BARRIERS = 2 * MAX_OPEN_BATCHES;
 /**
- * A node that lags by more than this, because of its disk for example, acknowledges writes before it applies
- * them.
+ * How long a follower waits to apply a committed write before it acknowledges the write anyway, by
+ * `Keyspace`. This matters on a node that lags, because of its disk for example.
  */
 const MAX_APPLY_WAIT_MS = { etcd: 500, other: 40 };
 /**
- * When a node that is cut off forwards a write, either the write or later stale reads must wait. etcd's
- * clients rely on stale reads, and Deno KV's, which cannot choose another node, on writes. Leases count as
- * "etcd".
+ * Selects what happens if a node has no leader, and has not yet applied a committed write that it forwarded.
+ * Either the write's response or later stale reads must then wait. For "etcd" the response waits, because
+ * etcd's clients rely on stale reads. For "other" the stale reads wait, because Deno KV's clients cannot
+ * choose another node, and rely on writes. Lease commands count as "etcd".
  */
 export type Keyspace = "etcd" | "other";
 
@@ -47,7 +56,10 @@ interface Wait {
 /** Reads that share a read index. */
 interface Barrier {
   readonly reads: IdMap<Wait>;
-  /** Whether its confirmation has yet to start. If not, a write may have been acknowledged since. */
+  /**
+   * Whether new reads may still join this barrier, which they may until the confirmation of its read index
+   * starts. After that, the read index could miss a write that was acknowledged before the new read arrived.
+   */
   readonly acceptsReads: () => boolean;
 }
 
@@ -56,17 +68,31 @@ export type ServicePlatform = Timers & Pick<Platform, "random" | "randomBytes">;
 export class ReplicaReader {
   readonly backend: ServiceBackend;
   readonly platform: ServicePlatform;
-  /** See `EtcdService.exportState`. */
+  /**
+   * Lets only one export of the `etcd` database run on this node at a time. See `EtcdService.exportState`.
+   */
   readonly exports = new Semaphore(1);
-  /** Oldest first. The Raft core decides when each one's confirmation starts. */
+  /**
+   * The outstanding read barriers (read index requests), oldest first. The Raft core decides when each one's
+   * confirmation starts.
+   */
   #barriers: Barrier[] = [];
   /** Reads that have no barrier yet. */
   #nextReads = new IdMap<Wait>();
-  /** After a rejection, the next barrier waits for the sweep. */
+  /**
+   * The state of the barrier for `#nextReads`. After a read index request has been rejected, the next one
+   * waits for the periodic sweep.
+   */
   #nextBarrier: "idle" | "scheduled" | "rejected" = "idle";
-  /** Checked after every flush. */
+  /**
+   * The requests that wait for a condition and not for a read index, such as stale reads. They are checked
+   * after every flush of the replica.
+   */
   readonly #conditions = new IdMap<Wait>();
-  /** The newest write that was acknowledged before it was applied here. */
+  /**
+   * For each keyspace, the version of the newest write that `whenApplied` has allowed to be acknowledged.
+   * This node may not have applied that write yet, so stale reads wait for it.
+   */
   readonly #acknowledgedVersions = { etcd: 0, other: 0 };
   #cancelSweep: (() => void) | undefined;
 
@@ -77,8 +103,9 @@ export class ReplicaReader {
   }
 
   /**
-   * Use it within `read` or `runSlice`, which wait while a command is partly applied. Bytes from it are
-   * views, and a snapshot install replaces its parts, so keep neither across an `await`.
+   * The local state machine. Use it within `read` or `runSlice`, which wait while a command is partly
+   * applied. Bytes that it returns are views, and a snapshot install replaces its parts, so keep neither
+   * across an `await`.
    */
   get machine(): KeyValueMachine {
     if (this.backend.isStopped) throw clientClosed();
@@ -90,8 +117,9 @@ export class ReplicaReader {
   }
 
   /**
-   * Runs `work` once the state is current or, if `stale` is set, has the writes that this node has
-   * acknowledged. With `orLocal`, a node that is cut off uses the state that it has, and tells `work` so.
+   * Runs `work` once the local state is current enough for a linearizable read. If `stale` is set, the state
+   * only needs to have the writes that this node has acknowledged. With `orLocal`, a node that is cut off
+   * from its cluster uses the state that it has, and passes `isLocal` to `work`.
    */
   read<Result>(
     { stale, orLocal, signal, timeoutMs = REQUEST_TIMEOUT_MS }: ReadOptions & { readonly orLocal?: boolean },
@@ -127,7 +155,10 @@ export class ReplicaReader {
     });
   }
 
-  /** Waits through an election, but not once this node has lost its leader or the caller has hung up. */
+  /**
+   * Resolves once a leader is known. It waits through an election, but also resolves if this node gives up on
+   * finding a leader (`hasLostLeader`), or if the caller has hung up.
+   */
   whenLeaderKnown(timeoutMs: number, presence?: Presence): Promise<void> {
     const isReady = () =>
       this.backend.view.leader !== 0 || this.backend.view.hasLostLeader || mayHaveLeft(presence);
@@ -141,8 +172,9 @@ export class ReplicaReader {
   }
 
   /**
-   * Resolves when a forwarded write may be acknowledged. If it has not been applied by then, stale reads wait
-   * for it, and without a quorum they would wait until the cluster recovers.
+   * Resolves when a committed write that this node forwarded may be acknowledged, which is normally once this
+   * node has applied `version`. If the write is acknowledged earlier, stale reads wait for it, and without a
+   * quorum they would wait until the cluster recovers.
    */
   whenApplied(version: number, deadlineMs: number, keyspace: Keyspace = "etcd"): Promise<void> {
     const acknowledged = this.#acknowledgedVersions;
@@ -242,7 +274,7 @@ export class ReplicaReader {
     if (pendingCount > 0) this.#cancelSweep ??= this.platform.after(SWEEP_MS, this.#sweep);
   };
 
-  /** Returns how many waits remain. */
+  /** Fails the waiting requests that have timed out or been aborted. Returns how many remain. */
   #expire(nowMs: number, createError: () => Error): number {
     let error: Error | undefined;
     let count = 0;
@@ -255,7 +287,10 @@ export class ReplicaReader {
   }
 }
 
-/** Nothing was done, so any call that fails with this may be repeated at another node. */
+/**
+ * The error for a node that cannot serve reads because its disk is full or hung. Nothing was done, so any
+ * call that fails with this error may be repeated at another node.
+ */
 export function cannotServeError(): NoLeaderError {
   return new NoLeaderError(
     "this node is behind because its disk is full or hung; try another node",

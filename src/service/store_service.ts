@@ -40,12 +40,17 @@ import { QueryPages } from "./query_pages.ts";
 import { StoreWatch, type WatchEncoder } from "./store_watch.ts";
 import { mayHaveLeft, type Presence, type WriteOutcome } from "./requests/mod.ts";
 
-/** Smaller responses never wait for memory. The transport accounts for them. */
+/**
+ * A response that is known to be at most this size does not wait for memory. The transport accounts for it.
+ */
 export const SMALL_RESPONSE_BYTES = 16 * 1024;
 
 /** Allows a request to hold a large result in memory. The API that passes it also releases it. */
 export interface ResponsePermit {
-  /** With a size, it reserves that much. Without, other requests wait until this response is complete. */
+  /**
+   * Waits until there is memory for a response. With `expectedBytes`, it reserves that much. Without a size,
+   * other requests wait until this response is complete.
+   */
   acquire(expectedBytes?: number): Promise<void>;
 }
 
@@ -59,7 +64,8 @@ export class StoreService extends StoreCalls {
   readonly #closing = new AbortController();
   readonly #timeoutMs: number;
   /**
-   * The session. It bounds the writes in flight, so that the cluster has the result of any that is retried.
+   * The identity's deduplication session. It bounds the writes in flight, so that the cluster still has the
+   * result of any write that is retried.
    */
   #window: WriteWindow;
 
@@ -88,13 +94,18 @@ export class StoreService extends StoreCalls {
     this.#closing.abort(reason);
   }
 
-  /** Throws if the identity has been revoked since a read was authorized. */
+  /** The local state machine. Throws if the identity has been revoked since a read was authorized. */
   get machine(): ReplicaReader["machine"] {
     this.closed.throwIfAborted();
     return this.reader.machine;
   }
 
-  /** Must precede any direct use of `machine`. @throws ClientError */
+  /**
+   * Checks that the identity may run a query, and returns the query as a request. It must precede any direct
+   * use of `machine`.
+   *
+   * @throws ClientError
+   */
   authorize<Name extends keyof StoreQueries>(name: Name, fields: StoreQueries[Name]): QueryRequest<Name> {
     this.closed.throwIfAborted();
     const request = new QueryRequest(name, fields);
@@ -103,7 +114,10 @@ export class StoreService extends StoreCalls {
     return request;
   }
 
-  /** The same store for one request, whose writes stop when its caller has gone. */
+  /**
+   * Returns a view of this store for one request, whose writes are no longer retried once the request's
+   * caller has gone.
+   */
   onBehalfOf(presence: Presence): StoreCalls {
     return new CallerStore(this, presence);
   }
@@ -150,14 +164,15 @@ export class StoreService extends StoreCalls {
   }
 
   /**
-   * Returns a result of one page, or else two passes over the same point in time, for a format that states
-   * its lengths first. The caller must end both.
+   * Runs a range read for a response format that states its lengths first. Returns the result if it has only
+   * one page, or else two iterators over the same point in time: one to measure and one to send. The caller
+   * must end both.
    */
   readTwice(read: Read, options: QueryOptions): Promise<QueryResult | Passes> {
     return this.#start(this.authorize("read", read), options, 2);
   }
 
-  /** Decodes a page at a time. */
+  /** Lists the active leases. The result is decoded a page at a time. */
   override async leases(options?: CallOptions): Promise<LeaseReport[]> {
     const leases: LeaseReport[] = [];
     for await (const { results } of this.queryStream("leases", {}, options)) {
@@ -166,7 +181,12 @@ export class StoreService extends StoreCalls {
     return leases;
   }
 
-  /** Starts at the local state, so a caller that must see earlier writes reads first. @throws ClientError */
+  /**
+   * Opens a watch. It starts from this node's local state, so a caller that must see earlier writes should do
+   * a read first.
+   *
+   * @throws ClientError
+   */
   watch<Message extends object | boolean | number>(
     watch: Watch,
     encoder: WatchEncoder<Message>,
@@ -180,7 +200,10 @@ export class StoreService extends StoreCalls {
     return new WriteWindow(clientId, this.reader.platform);
   }
 
-  /** Waits for a sequence number, and then for the outcome. */
+  /**
+   * Sends a command in a deduplication session: waits for a sequence number, and then for the write's
+   * outcome.
+   */
   #write(
     command: Uint8Array,
     deadlineMs: number,
@@ -231,7 +254,11 @@ export class StoreService extends StoreCalls {
     });
   }
 
-  /** The state machine returns a small result as an array, and otherwise has not read anything yet. */
+  /**
+   * Starts a query. Resolves to the whole result if it is small, or else to `passCount` iterators over its
+   * pages. The state machine returns a small result as an array; any other iterable has not read anything
+   * yet.
+   */
   async #start(
     request: QueryRequest<keyof StoreQueries>,
     options: QueryOptions,
@@ -250,7 +277,10 @@ export class StoreService extends StoreCalls {
     }, findKeyspace(request.fields));
   }
 
-  /** The size of a read of single keys. That of any other query is unknown until it has run. */
+  /**
+   * The total size of the keys and values that a read of single keys returns. Undefined for any other query,
+   * whose size is unknown until it has run.
+   */
   #measure({ name, fields }: QueryRequest<keyof StoreQueries>): number | undefined {
     const { database, ranges } = fields as StoreQueries["read"];
     if (name !== "read" || !ranges.every(isSingleKey)) return undefined;
@@ -260,7 +290,10 @@ export class StoreService extends StoreCalls {
     );
   }
 
-  /** A large result is read only once its response has a permit, if the options have one. */
+  /**
+   * Starts a query whose result is large or of unknown size. If the options have a memory permit, nothing is
+   * read until the permit has been acquired.
+   */
   async #startLarge(
     request: QueryRequest<keyof StoreQueries>,
     sizeBytes: number | undefined,
@@ -314,7 +347,7 @@ function findKeyspace(fields: object): Keyspace {
   return "database" in fields && fields.database !== ETCD_DATABASE ? "other" : "etcd";
 }
 
-/** Encoded on demand, since authorizing an admin does not need its bytes. */
+/** A query request whose bytes are encoded on demand, since authorizing an admin does not need them. */
 class QueryRequest<Name extends keyof StoreQueries> {
   readonly type = "QueryRequest";
   readonly mode = "any";

@@ -13,26 +13,41 @@ import type { ReplicaReader } from "./replica_reader.ts";
 
 const CACHE_BYTES = 4 * 1024 * 1024;
 const CACHE_ENTRY_BYTES = 256;
-/** Watchers that keep up have their events by then. Older ones would only hold memory. */
+/**
+ * The event cache is cleared when an event is added more than this long after the last clearing. Watchers
+ * that keep up have received their events by then, so older events would only hold memory.
+ */
 const CACHE_LIFETIME_MS = 2_000;
-/** Less than a millisecond of work. */
+/** The most changes that a watch reads in one scheduler slice, which is less than a millisecond of work. */
 const SLICE_CHANGES = 128;
 /**
- * A message runs a chain of promises that the scheduler cannot time, and one write can wake 100,000 watches.
+ * The CPU cost that is charged to the scheduler's time budget for each watch message, as the number of bytes
+ * that take as long to process. A message runs a chain of promises that the scheduler cannot time, and one
+ * write can wake 100,000 watches.
  */
 const MESSAGE_COST_BYTES = 4 * 1024;
-/** Idle streams together send about this many keepalives, but each within the timeout of a typical proxy. */
+/**
+ * The approximate limit on keepalives from all idle watch streams together. A stream's interval grows to
+ * respect it, but only up to `MAX_KEEP_ALIVE_MS`, which is within the timeout of a typical proxy.
+ */
 const KEEP_ALIVES_PER_SECOND = 2_000;
 const MAX_KEEP_ALIVE_MS = 25_000;
 
-/** An API's encoding. Both methods run in one step, in which bytes from the store stay valid. */
+/**
+ * Encodes a watch's changes as the messages of one API. Both methods run in one scheduler step, during which
+ * bytes from the store stay valid.
+ */
 export interface WatchEncoder<Message> {
   /**
-   * Advances the cursor and returns true, or leaves the change for the next message. By default, changes are
-   * only counted.
+   * Adds a change to the current message, advances the cursor and returns true. Returning false leaves the
+   * change for the next message. Without this method, changes are only counted.
    */
   add?(change: LoggedChange, cursor: WatchCursor): boolean;
-  /** @param progressVersion everything up to it has been added; 0 if more is pending */
+  /**
+   * Completes the current message. Returns undefined if there is nothing to send.
+   *
+   * @param progressVersion all changes up to this version have been added; 0 if more are pending
+   */
   finish(changeCount: number, progressVersion: number, isProgressDue: boolean): Message | undefined;
 }
 
@@ -43,7 +58,10 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
   readonly #set: WatchSet<0, Message>;
   #resume: (() => void) | undefined;
 
-  /** @param keepAliveMs how long it may stay silent, or longer on a node with very many watches */
+  /**
+   * @param keepAliveMs how long the stream may stay silent, or longer on a node with very many watches; 0 for
+   * no keepalives
+   */
   constructor(
     reader: ReplicaReader,
     identity: Identity,
@@ -84,7 +102,7 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
     }
   }
 
-  /** Has the encoder called again, even if nothing has changed. */
+  /** Makes the watch call its encoder again, even if nothing has changed. */
   markReady(): void {
     this.#set.markReady(this);
   }

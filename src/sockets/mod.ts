@@ -9,10 +9,13 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 
-/** Twice the largest handshake message that Deno accepts. An application data record is at most 17 KiB. */
+/**
+ * The most TLS ciphertext that a socket may receive without producing plaintext. It is twice the largest
+ * handshake message that Deno accepts. An application data record is at most 17 KiB.
+ */
 const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
 
-/** For a socket that closed, without an error of its own, before it was ready for use. */
+/** Creates the error for a socket that closed, without an error of its own, before it was ready for use. */
 function createClosedError(): Error {
   return Object.assign(new Error("the connection was closed"), { isClosed: true });
 }
@@ -66,7 +69,8 @@ export async function openConnection(
 }
 
 /**
- * If nothing listens on a local port, the OS may pick it as the source port and connect the socket to itself.
+ * Whether a socket is connected to itself. That can happen if nothing listens on a local port, because the OS
+ * may pick that port as the source port.
  */
 function isSelfConnection({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
   return localAddr.port === remoteAddr.port && localAddr.hostname === remoteAddr.hostname;
@@ -117,12 +121,18 @@ export function getHandle(socket: Socket): SocketHandle {
   return Reflect.get(socket, "_handle") ?? {};
 }
 
-/** Other runtimes need no workaround, and a destroyed socket has no handle. */
+/**
+ * Warns that a socket lacks one of Deno's internals. It stays silent on other runtimes, which need no
+ * workaround, and for a destroyed socket, which has no handle.
+ */
 function warnMissing(socket: Socket, internal: string, consequence: string): void {
   if ("Deno" in globalThis && !socket.destroyed) warnMissingInternal(internal, consequence);
 }
 
-/** Warns once per internal. `docs/internals/deno-internals.md` lists them. */
+/**
+ * Emits a process warning that this Deno version lacks an undocumented internal that drafty uses, once per
+ * internal. `docs/internals/deno-internals.md` lists them.
+ */
 export function warnMissingInternal(internal: string, consequence: string): void {
   if (warned.has(internal)) return;
   warned.add(internal);

@@ -50,7 +50,10 @@ type JsonField<Name, T> = Name extends "leader" ? T | null
   : Name extends "role" | "kind" ? SnakeCase<T>
   : Json<T>;
 
-/** Applies the conventions recursively to an internal value. */
+/**
+ * Converts an internal value to the JSON conventions of drafty's output, recursively: snake_case keys and
+ * enum values, `node` for `id`, and null where 0 means none.
+ */
 export function toJsonValue(value: unknown): unknown {
   if (value instanceof Uint8Array) return bytesToJson(value);
   if (Array.isArray(value)) return value.map(toJsonValue);

@@ -13,13 +13,15 @@ import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
 import type { Watches } from "../watch/watches.ts";
 
 /**
- * Record tables never shrink, so large empty stores are discarded. Small ones stay, or each lock would
- * recreate one.
+ * A named database that becomes empty is discarded if it still has more than this much memory allocated,
+ * because record tables never shrink. Smaller ones stay, or each lock acquisition would recreate the lock
+ * database.
  */
 const MAX_EMPTY_BYTES = 64 * 1024;
 /**
- * These do not count towards the limit of databases. Every application relies on them, and an empty one would
- * lose its slot. A transaction also opens the queue database when it is too late to fail.
+ * The databases that do not count towards the limit on the number of databases. Every application relies on
+ * them, and an empty one would otherwise lose its slot. A transaction also opens the queue database when it
+ * is too late to fail.
  */
 const BUILT_IN_DATABASES = [QUEUE_DATABASE, LOCK_DATABASE, ETCD_DATABASE];
 
@@ -28,7 +30,7 @@ export interface Database {
   readonly entries: EntryStore;
 }
 
-/** The earliest key expiry on each clock. */
+/** The earliest key expiry in wall-clock time and in the cluster's elapsed time. */
 interface Deadlines {
   dueTimeMs: number;
   dueElapsedMs: number;
@@ -38,7 +40,10 @@ const NEVER: Readonly<Deadlines> = { dueTimeMs: Infinity, dueElapsedMs: Infinity
 
 /** A named database and its contribution to the running totals, which are read after every log entry. */
 interface NamedDatabase extends Database, Deadlines {
-  /** Derived from the name, so that equal entries in different databases have different digests. */
+  /**
+   * The multiplier for this database's digest. It is derived from the name, so that equal entries in
+   * different databases have different digests.
+   */
   readonly factor: number;
   digest: number;
   contentBytes: number;
@@ -165,7 +170,10 @@ export class Databases {
     return database.entries.size;
   }
 
-  /** Databases created later don't need the cutoffs: all their keys are newer. */
+  /**
+   * Passes the expiry cutoffs, which record that the wall clock moved back, to all existing databases.
+   * Databases created later don't need the cutoffs, because all their keys are newer.
+   */
   setCutoffs(cutoffs: readonly ExpiryCutoff[]): void {
     for (const database of [this.native, ...this.#named.values()]) {
       database.entries.expiries.cutoffs = cutoffs;
@@ -173,7 +181,7 @@ export class Databases {
     }
   }
 
-  /** Called when a snapshot replaces the state. */
+  /** Marks the store of every database as discarded. Called when a snapshot replaces the state. */
   discardAll(): void {
     for (const { entries } of [this.native, ...this.#named.values()]) entries.discard();
   }
@@ -184,7 +192,10 @@ export class Databases {
     this.#sorted = undefined;
   }
 
-  /** Must be called after each write to a database. */
+  /**
+   * Updates the running totals (digest, sizes and earliest expiries) for one database. Must be called after
+   * each write to a named database.
+   */
   updateTotals({ name }: Pick<Database, "name">): void {
     const database = this.#named.get(name);
     if (database === undefined) return;
@@ -205,7 +216,10 @@ export class Databases {
     this.#deadlines = undefined;
   }
 
-  /** Computed lazily, because one expiry pass can change hundreds of databases. */
+  /**
+   * The earliest key expiries in the named databases. Computed lazily, because one expiry pass can change
+   * hundreds of databases.
+   */
   get #namedDeadlines(): Deadlines {
     if (this.#deadlines !== undefined) return this.#deadlines;
     const first = { ...NEVER };

@@ -27,12 +27,18 @@ const WORDS = 7;
 const PAGE = 0, OFFSET = 1, BYTES = 2, DIGEST = 3, EPOCH = 4, VERSION = 5, PACKED = 6;
 const VERSION_BITS = 21, ENCODING_BITS = 2;
 const VERSION_MASK = (1 << VERSION_BITS) - 1, ENCODING_MASK = (1 << ENCODING_BITS) - 1;
-/** Records are allocated in chunks, because growing a single array would stall for milliseconds. */
+/**
+ * The base-2 logarithm of the number of records per chunk. Records are allocated in chunks, because growing a
+ * single array would stall for milliseconds.
+ */
 const CHUNK_BITS = 10;
 const CHUNK_RECORDS = 1 << CHUNK_BITS;
 
 const CACHE_LINE_BYTES = 64;
-/** Beyond this length, the CPU's hardware prefetcher takes over. */
+/**
+ * The most bytes of one entry that are prefetched. Beyond this length, the CPU's hardware prefetcher takes
+ * over.
+ */
 const MAX_PREFETCH_BYTES = 512;
 
 export interface EntryMetadata {
@@ -43,8 +49,9 @@ export interface EntryMetadata {
 }
 
 /**
- * Combines the hash of an entry's bytes with its version, encoding and expiry. Never 0. Snapshots store sums
- * of it, so changing it takes a new format version (`state_pages.ts`).
+ * Combines the hash of an entry's bytes with its version, encoding and expiry into a digest that is never 0.
+ * Snapshots store sums of these digests, so changing this function requires a new format version
+ * (`state_pages.ts`).
  */
 export function entryDigest(
   bytesDigest: number,
@@ -72,7 +79,10 @@ export class EntryRecords {
   readonly #chunks: Uint32Array[] = [];
   readonly #slab = new Slab();
   readonly #unused: number[] = [];
-  /** Allocated lazily per chunk. A single `Map` would stall the node whenever it rehashed. */
+  /**
+   * Each record's expiry, in one lazily allocated array per chunk of records. A single `Map` would stall the
+   * node whenever it rehashed.
+   */
   readonly #expiries: ((KeyExpiry | undefined)[] | undefined)[] = [];
   #count = 0;
   /** Keeps the compiler from eliminating the prefetch loads as dead code. */
@@ -282,8 +292,8 @@ export class EntryRecords {
   }
 
   /**
-   * Moves live records out of a page so that it can be freed. Entries retained for read views keep pinning
-   * it.
+   * Moves live records out of a slab page so that the page can be freed. Entries that are retained for read
+   * views are not moved, and keep the page allocated.
    */
   #evacuate(page: number): void {
     const bytes = this.#slab.bytesOf(page);
@@ -335,7 +345,7 @@ export function keyLengthAt(bytes: Uint8Array, offset: number): number {
   return first < 0x80 ? first : first - 0x80 + (bytes[offset + 1] ?? 0) * 0x80;
 }
 
-/** Returns a view, not a copy. */
+/** The key of an encoded entry, as a view and not a copy. */
 export function entryKey(entry: Uint8Array): Uint8Array {
   const length = keyLengthAt(entry, 0);
   const start = keyPrefixBytes(length);

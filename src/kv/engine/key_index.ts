@@ -13,7 +13,10 @@ const SHARD_BITS = 8;
 const SHARD_COUNT = 1 << SHARD_BITS;
 const INITIAL_CAPACITY = 8;
 
-/** Each slot has two words: the hash, and the record number plus 1 (0 marks a free slot). */
+/**
+ * One hash table of the index. Each slot has two words: the hash, and the record number plus 1 (0 marks a
+ * free slot).
+ */
 interface Shard {
   words: Uint32Array;
   mask: number;

@@ -26,16 +26,22 @@ interface Leaf {
   readonly bound: Uint8Array;
   records: Uint32Array;
   count: number;
-  /** The epoch in which `records` was allocated. */
+  /**
+   * The value of the order's epoch counter when `records` was allocated. If the counter has advanced since, a
+   * read view may share the array, which must then be copied before a write.
+   */
   epoch: number;
-  /** No record was added with a later version. */
+  /** An upper bound for the versions at which this leaf's records were added. */
   maxAddedVersion: number;
 }
 
 /** The record numbers of one leaf, in key order. */
 export type RecordRun = Pick<Leaf, "records" | "count">;
 
-/** A half-open range of positions, each given as a run and an offset within it. */
+/**
+ * A half-open range of positions in the key order. Each end is given as the index of a leaf (a run) and an
+ * offset within that leaf.
+ */
 export interface Span {
   readonly firstRun: number;
   readonly firstOffset: number;
@@ -43,7 +49,7 @@ export interface Span {
   readonly lastOffset: number;
 }
 
-/** The slice `[start, end)` of a run. */
+/** The slice `[start, end)` of one leaf's records. `number` is the index of the leaf. */
 interface RunSlice {
   readonly number: number;
   readonly records: Uint32Array;
@@ -72,9 +78,15 @@ export class KeyOrder {
   #epoch = 0;
   #removedLeaf = 0;
   #removedOffset = 0;
-  /** Whether the last key was added at the end, as every key of an undo log is. */
+  /**
+   * Whether the most recently added key sorted after all others, as every key of an undo log does. If so,
+   * `add` tries the end first.
+   */
   #isAppending = false;
-  /** Shared by read views until the next change. Separate copies for 5,000 range reads took 480 MB. */
+  /**
+   * The cached result of `freeze`, which read views share until the next change. Separate copies for 5,000
+   * range reads took 480 MB.
+   */
   #frozen: readonly RecordRun[] | undefined;
 
   constructor(records: OrderedRecords) {
@@ -234,7 +246,9 @@ export class KeyOrder {
     return leaf;
   }
 
-  /** Copies the leaf's array first if a read view may reference it. */
+  /**
+   * Returns a leaf's array of records for writing. The array is copied first if a read view may reference it.
+   */
   #mutableRecords(leaf: Leaf): Uint32Array {
     this.#frozen = undefined;
     if (leaf.epoch !== this.#epoch) {

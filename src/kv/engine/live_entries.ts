@@ -8,7 +8,7 @@ import { isBetween } from "../../../packraft/mod.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import type { EntryStore, EntryView, ScanRange } from "./entry_store.ts";
 
-/** About a millisecond of work. */
+/** The number of entries to skip or count without pausing, which is about a millisecond of work. */
 const MAX_SKIPPED = 4_096;
 
 /** Counts the live keys in a range; undefined if so many have expired that a scan is preferable. */

@@ -25,12 +25,21 @@ const SHARD_BITS = 12;
 
 /** Measured memory overhead per retained entry. */
 const ENTRY_OVERHEAD_BYTES = 140;
-/** The key order's memory per key, and the amount copied by one insert or delete. */
+/**
+ * The key order's memory per key, in bytes. `LEAF_BYTES`, below, is the amount that one insert or delete
+ * copies.
+ */
 const ORDER_BYTES_PER_KEY = 8;
 const LEAF_BYTES = LEAF_RECORDS * Uint32Array.BYTES_PER_ELEMENT;
-/** The leaf list's memory per key. Views share the list until a key is added or removed. */
+/**
+ * The memory per key, in bytes, of the key order's list of leaves. Read views share the list until a key is
+ * added or removed.
+ */
 const LIST_BYTES_PER_KEY = 1 / 4;
-/** Entries transferred eagerly on close. Most views have fewer, so the older view is charged immediately. */
+/**
+ * The most retained entries that a closing read view hands to the next older view immediately. Most views
+ * retain fewer, so their memory is attributed to the older view without delay.
+ */
 const MAX_TRANSFERS_ON_CLOSE = 256;
 
 /** A record's old bytes, or "removed" if the key was deleted and the record itself still holds them. */
@@ -54,7 +63,9 @@ export interface ReadView {
 export interface ReadViewMemory {
   /** Approximate memory held by a store's read views. */
   readonly heldBytes: number;
-  /** The most that any one of them could come to hold. */
+  /**
+   * The most memory that any one of the store's read views could come to hold, if every entry were replaced.
+   */
   readonly copyBytes: number;
 }
 
@@ -64,7 +75,10 @@ export class ReadViews {
   readonly #open: ReadView[] = [];
   /** Closed views that still retain entries, each with its cleanup cursor. */
   readonly #closed: { readonly view: ReadView; readonly left: Iterator<[number, Retained]> }[] = [];
-  /** The views, open or closed, that retain any entries. Usually few, even among thousands. */
+  /**
+   * The views, open or closed, that retain any entries. There are usually few, even if thousands of views are
+   * open.
+   */
   readonly #retainers = new Set<ReadView>();
   #epoch = 0;
 
@@ -116,7 +130,10 @@ export class ReadViews {
     throw new Error(`no read view retains the contents of record ${record} before epoch ${epoch}`);
   }
 
-  /** The view has moved past this record. If no other view is open, the old entry is no longer needed. */
+  /**
+   * Records that a view's scan has moved past a record. If no other view is open, the record's old entry is
+   * freed, and later writes to the record retain nothing for this view.
+   */
   pass(view: ReadView, record: number): void {
     if (this.#open.length > 1) return;
     const retained = view.retained.get(record);
@@ -124,7 +141,10 @@ export class ReadViews {
     else if (this.#records.epochOf(record) < view.epoch) this.#records.setEpoch(record, view.epoch);
   }
 
-  /** Frees nothing yet, because the reader may still be using the last entry. */
+  /**
+   * Closes a view. Its retained entries are not freed until `reclaim`, because the reader may still be using
+   * the last one.
+   */
   close(view: ReadView): void {
     this.#open.splice(this.#openBefore(view), 1);
     if (view.retainedBytes === 0) return;
@@ -154,7 +174,8 @@ export class ReadViews {
   }
 
   /**
-   * Counts only open views, because aborting a reader would not free what closed views retain.
+   * Estimates the memory that the open views hold. Closed views are left out, because aborting a reader would
+   * not free what they retain.
    *
    * @param orderChanges the store's current count of key insertions and removals
    */
@@ -185,7 +206,10 @@ export class ReadViews {
     return low;
   }
 
-  /** Transfers the entry if the older view can see it. Returns whether it did. */
+  /**
+   * Moves a retained entry from a closed view to an older view, if the older view can see the entry. Returns
+   * whether it was moved.
+   */
   #tryTransfer(closed: ReadView, older: ReadView, record: number, retained: Retained): boolean {
     const epoch = retained === "removed" ? this.#records.epochOf(record) : retained.epoch;
     if (epoch >= older.epoch) return false;
@@ -212,7 +236,10 @@ export class ReadViews {
   }
 }
 
-/** The key order memory that only a view holds after `changes` insertions and removals. */
+/**
+ * Estimates the bytes of the key order that only a read view still holds, after `changes` insertions and
+ * removals.
+ */
 function estimateOrderBytes(keyCount: number, changes: number): number {
   if (changes === 0) return 0;
   const listBytes = Math.ceil(keyCount * LIST_BYTES_PER_KEY);
@@ -246,7 +273,8 @@ class RecordMap<Item> {
   }
 
   /**
-   * Tolerates concurrent deletes. Reuse the iterator to resume, because a new one must skip all tombstones.
+   * Iterates over all items, and tolerates concurrent deletes. To resume, reuse the iterator, because a new
+   * one must skip all the slots that deletes have left in the maps.
    */
   *entries(): Generator<[record: number, item: Item], undefined> {
     for (const shard of this.#shards.values()) yield* shard;

@@ -9,11 +9,16 @@ import type { ReadViewMemory } from "./read_views.ts";
 
 export class RetainedData<Store extends { readonly readViewMemory: ReadViewMemory }> {
   readonly withOpenViews = new Set<Store>();
-  /** Stores with entries left to reclaim. Writes to any store do that work, because these may be idle. */
+  /**
+   * The stores whose closed read views still retain entries. Writes to any store free those entries, because
+   * these stores may be idle.
+   */
   readonly reclaimable = new Set<Store>();
 
   /**
-   * Approximate memory that views hold beyond one copy of the current data or of the largest viewed store.
+   * The approximate memory that open read views hold beyond an allowance. The allowance is the size of one
+   * copy of the current data (`currentCopyBytes`) or of the largest store with an open view, whichever is
+   * larger.
    */
   retainedBytes(currentCopyBytes = 0): number {
     let sumBytes = 0;

@@ -11,7 +11,7 @@
  * @module
  */
 
-/** Larger allocations get a dedicated page. */
+/** The largest allocation that shares a page with others. Larger allocations get a dedicated page. */
 export const MAX_SHARED_BYTES = 32 * 1024;
 /**
  * The usual size of a page. The first pages of a class are smaller, so that a small store needs little
@@ -49,7 +49,7 @@ interface SizeClass {
   freeCount: number;
 }
 
-/** A block keeps its page and offset until it is released. */
+/** A slab allocator for byte strings. A block keeps its page and offset until it is released. */
 export class Slab {
   readonly #pages: (Page | undefined)[] = [];
   readonly #unusedNumbers: number[] = [];
@@ -71,7 +71,10 @@ export class Slab {
     return this.#pages[page]?.bytes ?? NO_BYTES;
   }
 
-  /** Returns the page number. Read {@linkcode Slab.offset} for the offset. */
+  /**
+   * Allocates a block and returns its page number. Read {@linkcode Slab.offset} for the block's offset in the
+   * page.
+   */
   allocate(sizeBytes: number, owner: number): number {
     if (sizeBytes > MAX_SHARED_BYTES) {
       this.#offset = 0;
@@ -135,8 +138,8 @@ export class Slab {
   }
 
   /**
-   * Read views can pin the page for a long time. If its free blocks still counted, the class would keep
-   * evacuating other pages.
+   * Stops allocating from a page, and removes its blocks from its size class's counts. Read views can pin the
+   * page for a long time. If its free blocks still counted, the class would keep evacuating other pages.
    */
   #retire(page: Page, sizeClass: SizeClass): void {
     this.#unlist(page, sizeClass);
@@ -145,7 +148,10 @@ export class Slab {
     sizeClass.freeCount -= page.owners.length - page.usedCount;
   }
 
-  /** May include owners that have already moved their blocks. */
+  /**
+   * The owners of a page's allocated blocks. For a retired page, this may include owners that have already
+   * moved their blocks.
+   */
   ownersOf(number: number): number[] {
     const { owners } = this.#pageAt(number);
     return Array.from(owners).filter((owner) => owner < FREE);

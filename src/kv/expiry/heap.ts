@@ -61,7 +61,10 @@ export class Heap<Item extends HeapItem> {
     this.#settle(item, item.heapIndex);
   }
 
-  /** A replacement item usually belongs near the bottom, so starting there halves the comparisons. */
+  /**
+   * Places an item in the heap, starting from the vacant index `gap`. The gap is first moved down to a leaf:
+   * a replacement item usually belongs near the bottom, so starting there halves the comparisons.
+   */
   #settle(item: Item, gap: number): void {
     this.#siftUp(item, this.#sinkGap(gap));
   }

@@ -29,7 +29,9 @@ const UNBOUNDED: Uint8Array = new Uint8Array();
 
 export interface ExpirySpec {
   readonly kind: number;
-  /** 0 for a key attached to a lease. */
+  /**
+   * When the key expires, in wall-clock or elapsed time depending on `kind`; 0 for a key attached to a lease.
+   */
   readonly atMs: number;
   readonly lease: Lease | undefined;
 }
@@ -85,8 +87,9 @@ interface Records extends OrderedRecords {
 /** The expiring keys of one database. */
 export class ExpiryIndex {
   /**
-   * Part of the wall-clock heap's order. Appending a cutoff needs no reordering, because it covers exactly
-   * the earliest of the keys not covered yet. The list may be cleared only when it covers no key.
+   * The points at which the wall clock moved back. Keys that a cutoff covers stay expired, and sort first in
+   * the wall-clock heap. Appending a cutoff needs no reordering, because it covers exactly the earliest of
+   * the keys not covered yet. The list may be cleared only when it covers no key.
    */
   cutoffs: readonly ExpiryCutoff[] = [];
   readonly #compare: (a: KeyExpiry, b: KeyExpiry) => number;
@@ -94,7 +97,10 @@ export class ExpiryIndex {
   readonly #byWallClock: Heap<KeyExpiry>;
   readonly #byElapsed: Heap<KeyExpiry>;
   readonly #byLease = new Map<Lease, Heap<KeyExpiry>>();
-  /** For large leases without an owner, whose every use would otherwise have to check each key. */
+  /**
+   * The sorted keys of each large lease that has no owner. Without them, `isAttachedWithin` would have to
+   * check every key on each use of such a lease.
+   */
   readonly #keyOrders = new WeakMap<Lease, KeyOrder>();
   /** Queue lengths by hash of the lock name, so that a metrics scrape need not scan the locks. */
   readonly #lockQueues = new Map<number, number>();
@@ -186,7 +192,7 @@ export class ExpiryIndex {
     else this.#lockQueues.delete(hash);
   }
 
-  /** Called when the database is dropped. */
+  /** Detaches all of this database's keys from their leases. Called when the database is dropped. */
   detachLeases(): void {
     for (const [lease, keys] of this.#byLease) {
       lease.keyCount -= keys.size;
@@ -194,7 +200,7 @@ export class ExpiryIndex {
     }
   }
 
-  /** The next expired key, ignoring leases. */
+  /** The next expired key to remove, among the keys that are not attached to a lease. */
   firstExpired(now: StoreTime): KeyExpiry | undefined {
     for (const { first } of [this.#byWallClock, this.#byElapsed]) if (first?.isExpired(now)) return first;
   }
@@ -215,7 +221,7 @@ export class ExpiryIndex {
     return this.#byLease.get(lease)?.first;
   }
 
-  /** A lease's keys in key order. The sort takes one step, so the lease must be small. */
+  /** A lease's keys in key order. The sort cannot pause, so the lease must have few keys. */
   sortAttachedTo(lease: Lease): KeyExpiry[] {
     return this.#byLease.get(lease)?.items().toSorted(this.#compareKeys) ?? [];
   }

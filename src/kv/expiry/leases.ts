@@ -10,7 +10,10 @@
 import { finalizeHash, type LoggedTime, mixNumber, mixText } from "../../state_machine/mod.ts";
 import { Heap, type HeapItem } from "./heap.ts";
 
-/** gRPC waits up to 144 s between attempts to reconnect. */
+/**
+ * The most time that an election gives an etcd lease's client to reconnect and renew. gRPC waits up to 144 s
+ * between attempts to reconnect.
+ */
 const MAX_GRACE_MS = 150_000;
 
 /**
@@ -26,7 +29,10 @@ export interface ExpiryCutoff {
 export interface StoreTime {
   readonly timeMs: number;
   readonly elapsedMs: number;
-  /** Oldest first. Almost always empty. */
+  /**
+   * The points at which the wall clock moved back while expired keys awaited removal, oldest first. Almost
+   * always empty.
+   */
   readonly cutoffs: readonly ExpiryCutoff[];
   /** The version of the last applied entry: its log index plus the version offset. */
   readonly index: number;
@@ -44,7 +50,7 @@ export class Lease implements HeapItem {
   /** The name of the identity that created the lease; "" if it needed no credentials. */
   readonly owner: string;
   readonly ttlMs: number;
-  /** In elapsed time. */
+  /** When the lease expires, in the cluster's elapsed time and not in Unix time. */
   expiresAtMs: number;
   /** How far elections have moved `expiresAtMs` since the last renewal. */
   extendedMs = 0;
@@ -87,7 +93,10 @@ export class Leases {
   readonly #byDeadline = new Heap<Lease>((a, b) => a.dueMs - b.dueMs || a.id - b.id);
   readonly #countsByOwner = new Map<string, number>();
   #digest = 0;
-  /** The Raft term of the last applied entry. It only matters while there are aliases. */
+  /**
+   * The Raft term of the last applied entry. It is used to detect elections, which extend only the leases
+   * that have an alias (etcd's leases).
+   */
   term = 0;
 
   get count(): number {
@@ -110,7 +119,8 @@ export class Leases {
   }
 
   /**
-   * The active leases as of this call. It copies only numbers, so that a long list can be encoded in slices.
+   * Lists the unexpired leases as of this call. Only their deadlines and key counts are copied up front, so
+   * that a long list can be encoded in slices.
    */
   listActive(now: StoreTime): IteratorObject<{ lease: Lease; expiresAtMs: number; keyCount: number }> {
     const active = this.all().filter((lease) => !lease.isExpired(now));
@@ -153,9 +163,10 @@ export class Leases {
   }
 
   /**
-   * Gives etcd's clients time to find a new leader: a whole TTL, plus the length of the outage, because their
-   * backoff grows with it. That time never starts after the original expiry, so elections cannot keep an
-   * abandoned lease alive.
+   * After an election, extends the leases that have an alias (etcd's leases), so that their clients have time
+   * to find the new leader. A lease gets a whole TTL plus the length of the outage, because the clients'
+   * backoff grows with the outage, up to `MAX_GRACE_MS`. This grace period never starts after the original
+   * expiry, so elections cannot keep an abandoned lease alive.
    *
    * @param before the time of the last entry before the election
    */
@@ -196,7 +207,7 @@ export class Leases {
   }
 }
 
-/** Saturates at `MAX_SAFE_INTEGER`, which in practice means never. */
+/** The time `ttlMs` after `elapsedMs`. It saturates at `MAX_SAFE_INTEGER`, which in practice means never. */
 export function expiryAfter(elapsedMs: number, ttlMs: number): number {
   return Math.min(elapsedMs + ttlMs, Number.MAX_SAFE_INTEGER);
 }

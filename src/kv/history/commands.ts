@@ -11,8 +11,8 @@ import { andThen, type CommandWork } from "../work.ts";
 import { compareRanges, comparesTooOften, TransactionPlan } from "./transaction.ts";
 
 /**
- * The changes that a compaction trims itself. Later log entries trim the rest, so that other commands need
- * not wait.
+ * The most changes that a compact command trims from the undo log itself. Later log entries trim the rest, so
+ * that other commands need not wait.
  */
 const COMPACTION_BATCH_SIZE = 2_000;
 

@@ -25,7 +25,10 @@ import type { History } from "./history.ts";
 import { compareRanges, isValidTransaction, TransactionPlan } from "./transaction.ts";
 
 const KEYS_PER_REPORT = 256;
-/** The keys of a larger lease are found by a scan, which unlike a sort can pause. */
+/**
+ * The most keys of a lease that are listed by sorting them. The keys of a larger lease are found by a scan,
+ * which unlike a sort can pause.
+ */
 const MAX_SORTED_LEASE_KEYS = 4_096;
 const SLICE_REVISIONS = 64;
 
@@ -48,7 +51,10 @@ export function findRevisionAt(history: History | undefined, timeMs: number): Ui
   return respond("ok", next < log.end ? log.at(next).revision - 1 : history.revision);
 }
 
-/** Evaluates a transaction without writes. It is a generator so that the node schedules its comparisons. */
+/**
+ * Evaluates a transaction that has no writes, and yields its encoded result. It is a generator so that the
+ * node can pause during long range comparisons.
+ */
 export function* queryTransaction(
   transaction: Transaction,
   getState: () => KeyValueState,

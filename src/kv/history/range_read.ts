@@ -21,7 +21,10 @@ import { SET } from "../watch/change_log.ts";
 import type { History } from "./history.ts";
 import { CREATED, NO_BYTES } from "./undo_log.ts";
 
-/** Each is about a millisecond of work. */
+/**
+ * The most keys that one slice of a read visits. Like the other per-slice limits, it is about a millisecond
+ * of work.
+ */
 const SLICE_KEYS = 512;
 const SLICE_CHANGES = 4_096;
 const PAGE_BYTES = 256 * 1024;
@@ -59,8 +62,8 @@ export class RangeRead {
   #returnedCount = 0;
   #hasMore = false;
   /**
-   * Once listing has stopped early, `#count` is the range's size at this position, which moves back to
-   * `#position`.
+   * While the keys are being counted backwards, the undo log position at which `#count` is the range's size.
+   * It starts at the end of the log and moves back to `#position`.
    */
   #countPosition: number | undefined;
 
@@ -69,7 +72,7 @@ export class RangeRead {
     this.#rest = { from: read.from, before: read.before, isReverse: read.reverse };
   }
 
-  /** Fixed by the first slice. */
+  /** The undo log position at which the range is read. The first call of `next` determines it. */
   get position(): number {
     return this.#position;
   }
@@ -92,7 +95,7 @@ export class RangeRead {
     });
   }
 
-  /** The entries are valid until the next write. */
+  /** Reads the next page. Its entries are valid until the next write. */
   next(history: History | undefined): HistoryPage {
     const entries: HistoryEntry[] = [];
     const status = history === undefined ? "noHistory" : this.#step(history, entries);
@@ -106,7 +109,10 @@ export class RangeRead {
     };
   }
 
-  /** Adds what a client needs to watch from the state that it has read, or to explain a rejection. */
+  /**
+   * Like `next`, but adds `nextVersion`, which a client needs to watch from the state that it has read, and
+   * `compactedRevision`, which explains a rejection.
+   */
   nextForClient(history: History | undefined): HistoryPage {
     const page = this.next(history);
     if (history === undefined) return page;
@@ -163,8 +169,8 @@ export class RangeRead {
   }
 
   /**
-   * Takes the current count from the index and undoes later changes, so the cost is independent of the
-   * range's size.
+   * Does one slice of counting the range's keys at the read's position. It takes the current count from the
+   * index and undoes later changes, so the cost is independent of the range's size.
    */
   #countBackwards({ entries, log }: History): void {
     if (this.#countPosition === undefined) {

@@ -12,27 +12,39 @@ import { ByteArena } from "../../../packraft/mod.ts";
 import type { EntryStore, EntryView } from "../engine/entry_store.ts";
 
 /**
- * The default limit, shared by the databases that retain changes. The largest retained revision of each is
- * exempt.
+ * The default memory limit for a node's copies of trimmed changes, shared by all databases that have such
+ * copies. Each database's largest retained revision is exempt.
  */
 export const MAX_RETAINED_BYTES = 32 * 1024 * 1024;
-/** A database loses its exemption once none of its retained changes has been read for this long. */
+/**
+ * If none of a database's retained changes has been read for this long, its largest retained revision is no
+ * longer exempt from the memory limit.
+ */
 export const MAX_UNREAD_MS = 30_000;
 /** The memory overhead of one copied change. */
 const CHANGE_BYTES = 160;
 const SWEEP_MS = 1_000;
-/** A search for the oldest reader visits every watcher, so its result is used for this many changes. */
+/**
+ * The number of trimmed changes for which one search for the oldest reader is reused. The search is
+ * expensive, because it visits every watcher.
+ */
 const CHANGES_PER_SEARCH = 512;
 
-/** The changes just before an undo log's start. */
+/**
+ * Local copies of the changes just before an undo log's start, which have been trimmed but which readers on
+ * this node still need.
+ */
 export class RetainedChanges {
-  /** The position of the oldest. */
+  /** The undo log position of the oldest retained change. */
   start: number;
-  /** The keys whose last change is a deletion here. Those of dropped changes stay, and are ignored. */
+  /**
+   * The keys whose last change is a deletion among the retained changes. Tombstones of changes that have
+   * since been dropped stay, and are ignored.
+   */
   readonly tombstones: EntryStore;
   #limitBytes: number;
   readonly #copies = new ByteArena();
-  /** From position `#base` on. */
+  /** The copied changes, starting with the one at position `#base`. Dropped changes are undefined. */
   #changes: (EntryView | undefined)[] = [];
   #base: number;
   #sizeBytes = 0;
@@ -79,7 +91,10 @@ export class RetainedChanges {
     this.#base = this.start;
   }
 
-  /** Call once per sweep. Returns whether to drop everything, even if a reader needs it. */
+  /**
+   * Sets the memory limit and drops the oldest changes that exceed it. Call it once per sweep. Returns
+   * whether the caller should drop all retained changes, even if a reader needs them.
+   */
   enforceLimit(limitBytes: number): boolean {
     this.#limitBytes = limitBytes;
     this.#dropExcess();
@@ -95,11 +110,17 @@ interface RetainingLog {
   releaseBefore(position: number, limitBytes: number): void;
 }
 
-/** Tracks the positions that readers need. Like those, it outlives a snapshot install. */
+/**
+ * Tracks the undo log positions that this node's readers still need. Like the readers, it outlives a snapshot
+ * install.
+ */
 export class HistoryReaders {
   readonly #reads = new Set<{ readonly database: string; readonly position: number }>();
   readonly #findOldestWatcher: (database: string) => number;
-  /** By database: the oldest needed position, and the change from which that is out of date. */
+  /**
+   * The cached search result for each database: the oldest position that a reader needs, and the position at
+   * which trimming must search again.
+   */
   readonly #searches = new Map<string, { oldest: number; readonly before: number }>();
   #sweptMs = -Infinity;
 
@@ -108,7 +129,10 @@ export class HistoryReaders {
     this.#findOldestWatcher = findOldestWatcher;
   }
 
-  /** Returns a function that removes the read again. */
+  /**
+   * Registers a read that needs a database's changes from `position` on. Returns a function that unregisters
+   * the read.
+   */
   add(database: string, position: number): () => void {
     const read = { database, position };
     const search = this.#searches.get(database);

@@ -13,7 +13,7 @@ import type { History } from "./history.ts";
 import { NO_BYTES, putEntry } from "./undo_log.ts";
 
 const SLICE_KEYS = 128;
-/** Three varints. */
+/** The maximum size of a key's history metadata, which is three varints. */
 const MAX_METADATA_BYTES = 24;
 
 export type PortableEntry = Pick<
@@ -28,7 +28,10 @@ export interface PortableState {
   readonly entries: Iterable<PortableEntry>;
 }
 
-/** With `estimateFixedBytes`, an upper bound for the quota usage after an import. */
+/**
+ * An upper bound for the quota usage of one imported entry. Add `estimateFixedBytes` to the sum over all
+ * entries to bound a whole import.
+ */
 export function estimateEntryBytes({ key, value, lease }: PortableEntry): number {
   return computeEntryBytes(key.length + value.length, lease !== 0n) +
     computeEntryBytes(key.length + MAX_METADATA_BYTES, false);
@@ -38,7 +41,10 @@ export function estimateFixedBytes(leaseCount: number): number {
   return 3 * DATABASE_OVERHEAD_BYTES + leaseCount * LEASE_OVERHEAD_BYTES;
 }
 
-/** Fills an empty state, and returns the last version that it used. `skipLostRevisions` must follow. */
+/**
+ * Imports etcd's keys, revisions and leases into an empty state, and returns the last version that it used.
+ * The caller must then call `skipLostRevisions`.
+ */
 export function importState({ databases, histories, leases }: KeyValueState, source: PortableState): number {
   for (const { alias, ttlMs, remainingMs } of source.leases) {
     leases.add(new Lease(leases.count + 1, NO_OWNER, ttlMs, remainingMs, alias));
@@ -63,19 +69,22 @@ export function importState({ databases, histories, leases }: KeyValueState, sou
 }
 
 /**
- * The database at one revision. Check `isReadable` after every pause. Bytes are valid until the next write.
+ * A view of the `etcd` database at the revision that was current when the view was created. Check
+ * `isReadable` after every pause. Returned bytes are valid until the next write.
  */
 export class RevisionView implements Disposable {
   readonly revision: number;
   readonly #release: () => void;
   readonly #getState: () => KeyValueState;
-  /** The positions before and after the revision. */
+  /** The undo log position of the revision's first change. `#end` is the position after its last. */
   readonly #start: number;
   readonly #end: number;
   readonly #leases: readonly Lease[];
   readonly #now: StoreTime;
 
-  /** @param retain keeps the changes from a position on, until its result is called */
+  /**
+   * @param retain keeps the undo log's changes from a position on, and returns a function that releases them
+   */
   constructor(getState: () => KeyValueState, retain: (position: number) => () => void) {
     this.#getState = getState;
     const { revision, log } = this.#history;
@@ -104,7 +113,7 @@ export class RevisionView implements Disposable {
     return this.#history.get(key, this.#end);
   }
 
-  /** Yields to pause. */
+  /** Visits every entry in key order. The generator yields periodically, so that the caller can pause. */
   *forEachEntry(visit: (entry: PortableEntry) => void): Generator<undefined> {
     let from: Uint8Array = NO_BYTES;
     const step = (key: Uint8Array, entry?: HistoryEntry) => {
@@ -118,7 +127,10 @@ export class RevisionView implements Disposable {
     }
   }
 
-  /** Visits the keys that the revision itself deleted. Yields to pause. */
+  /**
+   * Visits the keys that the view's revision itself deleted. The generator yields periodically, so that the
+   * caller can pause.
+   */
   *forEachDeletion(visit: (key: Uint8Array) => void): Generator<undefined> {
     for (let position = this.#start; position < this.#end; position++) {
       const { key } = this.#history.log.at(position);
@@ -150,7 +162,7 @@ export class SortedMap {
     return this.#store.size > size;
   }
 
-  /** The bytes are valid until the next `add`. */
+  /** Yields the entries in key order. Their bytes are valid until the next `add`. */
   *entries(): Generator<{ key: Uint8Array; value: Uint8Array }> {
     for (const { bytes } of this.#store.scan()) yield splitEntry(bytes);
   }

@@ -41,14 +41,18 @@ interface UndoLogHost {
   createStore(): EntryStore;
 }
 
-/** A kind of change, besides the watch buffer's `SET` (here an overwrite), `DELETED` and `EXPIRED`. */
+/**
+ * The kind of a change that creates a key. The other kinds are the watch buffer's `SET` (which in an undo log
+ * means an overwrite), `DELETED` and `EXPIRED`.
+ */
 export const CREATED = 3;
 export const NO_BYTES: Uint8Array = new Uint8Array();
 const POSITION_BYTES = 8;
 const CHUNK_POSITIONS = 1_024;
 /**
- * The words of a position: its record, the distances of its two links, and how many changes the long one
- * skips.
+ * The offsets of the words that the index keeps for each change: its record number in the store, the distance
+ * back to the same key's previous change, the distance of a longer jump back along that key's changes, and
+ * how many of those changes the jump spans.
  */
 const RECORD = 0, PREVIOUS = 1, JUMP = 2, JUMP_COUNT = 3, WORDS = 4;
 
@@ -60,24 +64,30 @@ export interface ChangeTime {
   readonly timeMs: number;
 }
 
-/** Valid until the next write. */
+/** A decoded change from the undo log. Its bytes are valid until the next write. */
 export interface Change extends ChangeTime {
   readonly position: number;
   readonly kind: number;
   readonly key: Uint8Array;
   readonly previousDistance: number;
-  /** The record, and the offset of the old entry in it. */
+  /** The change's encoded record. The entry that the change replaced starts at `oldOffset` in it. */
   readonly bytes: Uint8Array;
   readonly oldOffset: number;
 }
 
 export class UndoLog {
   readonly store: EntryStore;
-  /** The keys whose last change is a deletion in this log. The version is its position. */
+  /**
+   * The keys whose last change is a deletion in this log. An entry's version field holds the position of that
+   * deletion.
+   */
   readonly tombstones: EntryStore;
   /** The position of the oldest change. */
   start: number;
-  /** In chunks, so that neither end ever copies the whole log. */
+  /**
+   * The index from each position to its record and its links to earlier changes. It is kept in chunks, so
+   * that neither appending nor trimming ever copies the whole index.
+   */
   readonly #chunks = new Map<number, Uint32Array>();
   #oldest: ChangeTime | undefined;
   readonly #host: UndoLogHost;
@@ -90,7 +100,10 @@ export class UndoLog {
     this.start = start;
   }
 
-  /** Like `start`, but includes what this node retains for readers that have begun. */
+  /**
+   * The position of the oldest change that can be read. Unlike `start`, it includes the trimmed changes that
+   * this node retains for readers in progress.
+   */
   get readableStart(): number {
     return this.#retained?.start ?? this.start;
   }
@@ -156,7 +169,10 @@ export class UndoLog {
     this.#dropChunksFrom(readableStart);
   }
 
-  /** Frees the retained changes before a position, and those beyond a limit. */
+  /**
+   * Frees this node's copies of trimmed changes before `position`, and further copies if they exceed
+   * `limitBytes`.
+   */
   releaseBefore(position: number, limitBytes: number): void {
     const { readableStart } = this;
     if (position >= this.start || this.#retained?.enforceLimit(limitBytes)) this.#retained = undefined;
@@ -171,12 +187,18 @@ export class UndoLog {
     }
   }
 
-  /** The position at which a missing key was deleted; below `readableStart` if the log lacks it. */
+  /**
+   * The position at which a key that does not exist was deleted; below `readableStart` if the log has no such
+   * deletion.
+   */
   findDeletion(key: Uint8Array): number {
     return (this.tombstones.peek(key) ?? this.#retained?.tombstones.peek(key))?.version ?? 0;
   }
 
-  /** The first missing keys of a range that were deleted at `position` or later. */
+  /**
+   * The first `limit` keys of a range that were deleted at `position` or later and have not been created
+   * again.
+   */
   keysDeletedSince(position: number, range: ScanRange, limit: number): Uint8Array[] {
     const keys = this.tombstones.keysAddedSince(position, range, limit);
     if (position >= this.start || this.#retained === undefined) return keys;
@@ -184,7 +206,10 @@ export class UndoLog {
       .sort((a, b) => range.isReverse ? compareBytes(b, a) : compareBytes(a, b)).slice(0, limit);
   }
 
-  /** Call after loading the store from a snapshot, which numbers the records from 0. */
+  /**
+   * Rebuilds the index of positions after `store` has been loaded from a snapshot, which numbers the records
+   * from 0.
+   */
   endLoading(): void {
     for (let record = 0; record < this.store.size; record++) {
       this.#index(this.start + record, record, parseChange(this.store.entryAt(record)).previousDistance);
@@ -207,7 +232,10 @@ export class UndoLog {
     return this.store.encodingAt(this.#word(position, RECORD));
   }
 
-  /** A key's first change at or after `position`, given a change `later` that is, in logarithmic time. */
+  /**
+   * The position of a key's first change at or after `position`, found in logarithmic time. `later` is the
+   * position of any change of that key at or after `position`.
+   */
   findFirst(position: number, later: number): number {
     for (let at = later;;) {
       const jump = this.#follow(at, JUMP);
@@ -217,7 +245,7 @@ export class UndoLog {
     }
   }
 
-  /** The same key's previous change, or 0 if the log has none. */
+  /** The position of the previous change of the key that changed at `position`, or 0 if the log has none. */
   findPrevious(position: number): number {
     return this.#follow(position, PREVIOUS);
   }
@@ -239,7 +267,7 @@ export class UndoLog {
     return key && this.tombstones.peek(key)?.version === position ? key : undefined;
   }
 
-  /** 0 for a trimmed position. */
+  /** Reads one word of a position's index entry; 0 for a position that can no longer be read. */
   #word(position: number, word: number): number {
     if (position < this.readableStart) return 0;
     return this.#chunks.get(
@@ -253,7 +281,8 @@ export class UndoLog {
   }
 
   /**
-   * Two adjacent jumps of equal length merge into one (Myers, "An applicative random-access stack", 1983).
+   * Adds a change to the index, with a link to its key's previous change and a longer jump link. Two adjacent
+   * jumps of equal length merge into one (Myers, "An applicative random-access stack", 1983).
    */
   #index(position: number, record: number, distance: number): void {
     const number = Math.floor(position / CHUNK_POSITIONS);
@@ -282,7 +311,7 @@ function encodePosition(position: number): Uint8Array {
   return positionKey;
 }
 
-/** Returns the record. */
+/** Encodes a key and a value and puts them in a store. Returns the entry's record number. */
 export function putEntry(
   store: EntryStore,
   key: Uint8Array,

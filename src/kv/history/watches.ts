@@ -32,7 +32,10 @@ export interface HistoryWatch extends KeyRange {
 }
 
 interface WatchSpec extends Omit<Watch, "afterVersion"> {
-  /** What its cursor counts in: revisions for etcd's watches, and versions for a watch query. */
+  /**
+   * The unit of the cursor's progress: revisions for etcd's watches, and versions for drafty's own watch
+   * queries.
+   */
   readonly clock: "revision" | "version";
 }
 
@@ -45,9 +48,12 @@ interface WatchedDatabase {
   readonly onEmpty: () => void;
 }
 
-/** The keys of a watch. Equal watches share them, so that a change reads them from memory only once. */
+/**
+ * The keys and ranges that a watch covers. Equal watches share one selection, so that matching a change
+ * against them reads the bounds from memory only once.
+ */
 class Selection {
-  /** Sorted and disjoint, with one for each single key. */
+  /** The watched ranges, sorted and disjoint. A single key is represented as a range too. */
   readonly ranges: readonly KeyRange[];
   readonly sizeBytes: number;
   readonly #hashes: readonly number[];
@@ -56,7 +62,7 @@ class Selection {
 
   constructor(
     readonly database: WatchedDatabase,
-    /** Empty if it is not shared. */
+    /** The key in the database's `selections` map; empty if watches cannot share this selection. */
     readonly id: string,
     { keys, ranges }: WatchSpec,
     hashSeed: number,
@@ -170,7 +176,10 @@ export class HistoryWatches {
     return cursor;
   }
 
-  /** The oldest readable position that a current watcher needs, now or later. */
+  /**
+   * The oldest readable undo log position that any current watcher of a database has yet to read; the end of
+   * the log if there is none.
+   */
   findOldestPending(database: string): number {
     const { readableStart, end } = this.#findHistory(database)!.log;
     let oldest = end;
@@ -186,8 +195,8 @@ export class HistoryWatches {
   }
 
   /**
-   * Call before and after a snapshot install. Watchers then examine the changes between the two ends of the
-   * log.
+   * Notifies every watcher at the current end of its undo log. Call it before and after a snapshot install,
+   * so that watchers examine the changes between the old end and the new one.
    */
   markEnd(): void {
     for (const [database, { index }] of this.#databases) {
@@ -227,7 +236,10 @@ export class HistorySource implements ChangeSource<Change> {
   readonly #wantsPrevious: boolean;
   readonly #findHistory: () => History | undefined;
   readonly #selection: Selection;
-  /** As of the start. Later compactions don't affect the watch until changes that it needs are trimmed. */
+  /**
+   * The history's compacted revision when an etcd watch started; 0 for other watches. Later compactions don't
+   * affect the watch until changes that it needs are trimmed.
+   */
   readonly #compactedRevision: number;
 
   constructor(spec: WatchSpec, selection: Selection) {
@@ -298,14 +310,17 @@ export class HistorySource implements ChangeSource<Change> {
     return position + 1;
   }
 
-  /** As in etcd, an event has the key as of the preceding revision only if that is readable. */
+  /**
+   * Whether a change's event should include the key's previous entry. As in etcd, an etcd watch gets that
+   * entry only if the preceding revision was still readable when the watch started.
+   */
   includesPrevious({ kind, revision }: Change): boolean {
     return this.#wantsPrevious && kind !== CREATED && revision > this.#compactedRevision;
   }
 
   /**
-   * The oldest position that `readEvent` uses for the change at `position`. A revision can change a key
-   * twice.
+   * The oldest undo log position that `readEvent` needs for the change at `position`. With previous values,
+   * that is the start of the change's revision, because one revision can change a key twice.
    */
   findOldestNeeded(position: number): number {
     const { log } = this.#findHistory()!;
@@ -313,7 +328,7 @@ export class HistorySource implements ChangeSource<Change> {
     return log.positionAfter("revision", log.at(position).revision - 1, log.readableStart);
   }
 
-  /** Valid until the next write. */
+  /** Decodes a change into a watch event, whose bytes are valid until the next write. */
   readEvent(change: Change) {
     const history = this.#findHistory()!;
     let prevKv = this.includesPrevious(change) ? parsePrevious(change) : undefined;

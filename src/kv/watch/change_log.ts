@@ -25,7 +25,10 @@ export const SET = 0, DELETED = 1, EXPIRED = 2, DROPPED = 3;
 
 /** The default size of the watch buffer. */
 export const CHANGE_LOG_BYTES = 8 * 1024 * 1024;
-/** The backlog may exceed the limit by this multiple of it, and by no more than the memory budget allows. */
+/**
+ * For watchers that lag, the watch buffer may grow beyond its size limit by this multiple of the limit, but
+ * by no more than the memory budget allows.
+ */
 const BACKLOG_FACTOR = 8;
 export const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
 const CHUNK_BYTES = 256 * 1024;
@@ -36,7 +39,7 @@ const NAME_MASK = (1 << NAME_BITS) - 1;
 interface Chunk {
   readonly words: Uint32Array;
   readonly bytes: Uint8Array;
-  /** The chunk's log position and used length, both in words. */
+  /** The position in the change log at which the chunk starts. Like `used`, it is in 32-bit words. */
   start: number;
   used: number;
   /** The version of the chunk's last change. */
@@ -50,7 +53,7 @@ export interface Change {
   readonly version: number;
   /** The encoded key and, for `SET`, the value. Valid until the next write. */
   readonly entry: Uint8Array;
-  /** Encoded. Undefined in a database without history. */
+  /** The key's encoded RevisionFields. Undefined in a database without history. */
   readonly revisions: Uint8Array | undefined;
   /** The position of the next change. */
   readonly next: number;
@@ -70,7 +73,10 @@ export class ChangeLog {
   readonly #chunks: Chunk[] = [];
   #last: Chunk | undefined;
   #heldBytes = 0;
-  /** Versions that span several chunks, and the size of those. */
+  /**
+   * The newest version and the total size of its chunks, if its changes span several chunks. `#largest` is
+   * the largest such version.
+   */
   #newest = { version: 0, sizeBytes: 0 };
   #largest = this.#newest;
   #end = 0;
@@ -207,7 +213,10 @@ export class ChangeLog {
     }
   }
 
-  /** Call for each new chunk. */
+  /**
+   * Returns the size in bytes of the largest buffered version whose changes span several chunks, or 0. Must
+   * be called for each new chunk.
+   */
   #measureLargestVersion(version: number, chunkBytes: number): number {
     if (version !== this.#last?.version) this.#newest = { version: 0, sizeBytes: 0 };
     else if (version === this.#newest.version) this.#newest.sizeBytes += chunkBytes;

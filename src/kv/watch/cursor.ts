@@ -7,12 +7,15 @@
 import type { HistoryEntry, RevisionFields } from "../../../packraft/mod.ts";
 import type { Watcher, WatcherSet } from "./watcher_set.ts";
 
-/** The number of other changes that are skipped before yielding. */
+/** The number of non-matching changes that a cursor skips before it pauses. */
 export const MAX_SKIPPED = 2_000;
-/** By kind of change. */
+/**
+ * The kind of watch event for each numeric kind of change: `SET`, `DELETED`, `EXPIRED` and the undo log's
+ * `CREATED`.
+ */
 export const EVENT_KINDS = ["set", "deleted", "expired", "set"] as const;
 
-/** A record of either log. Valid until the next write. */
+/** A change in the watch buffer or in an undo log. Valid until the next write. */
 export interface LoggedChange {
   readonly position: number;
   readonly version: number;
@@ -25,26 +28,33 @@ export interface WatchEvent {
   readonly prevKv?: HistoryEntry | undefined;
 }
 
-/** One watch's view of a log. */
+/** One watch's view of a log of changes, which is either the watch buffer or a database's undo log. */
 export interface ChangeSource<Change extends LoggedChange = LoggedChange> {
   readonly logName: "buffer" | "history";
   /** The approximate memory of the watch. */
   readonly sizeBytes: number;
-  /** After "compacted": changes up to this version may be missing. */
+  /** Once `scan` has returned "compacted", the version up to which changes may be missing. */
   readonly compactedVersion: number;
-  /** Sets the cursor's first positions, and starts notifying it of changes. */
+  /** Initializes the cursor's `position` and `upTo`, and starts notifying the cursor of changes. */
   attach(cursor: WatchCursor): void;
   detach(cursor: WatchCursor): void;
-  /** Moves the cursor to the next matching change, skipping no more than it may. */
+  /**
+   * Moves the cursor to the next matching change and returns that change, or the reason for stopping. Returns
+   * "paused" once the cursor has skipped `MAX_SKIPPED` changes.
+   */
   scan(cursor: WatchCursor): Change | Stop;
-  /** What the cursor's `after` counts: the change's version or its revision. */
+  /** A change's version or revision, whichever the cursor's `after` counts in. */
   getTime(change: Change): number;
   getChangeAt(position: number): Change | undefined;
   getNextPosition(change: Change): number;
   readEvent(change: Change): WatchEvent;
 }
 
-/** "paused" asks the caller to yield and call again. After "idle", a change calls `wake`. */
+/**
+ * Why a cursor has no change to return. "paused" asks the caller to yield and call again. "idle" means that
+ * the cursor has caught up, and the next change calls its `wake`. "compacted" means that changes it needs are
+ * gone.
+ */
 export type Stop = "paused" | "idle" | "compacted";
 
 export class WatchCursor<
@@ -52,16 +62,26 @@ export class WatchCursor<
   Source extends ChangeSource<Change> = ChangeSource<Change>,
 > implements Watcher {
   /**
-   * The positions of the first and last change that may be pending. `position` is Infinity if there is none.
+   * The log position of the first change that may be pending; Infinity if there is none. `upTo` is the
+   * position of the last.
    */
   position = Infinity;
   upTo = -1;
-  /** Since the last pause. Events don't reset it, because a node takes many without yielding. */
+  /**
+   * The number of non-matching changes skipped since the last pause. Finding an event does not reset it,
+   * because a node takes many events without yielding.
+   */
   skippedCount = 0;
   isClosed = false;
-  /** Called once, with the first result of `peek`. It may return the other log to continue in. */
+  /**
+   * Called once, with the first result of `peek` other than "paused". It may return another source, such as
+   * history instead of the watch buffer, for the cursor to continue in.
+   */
   reconsider: ((first: LoggedChange | Stop) => Source | undefined) | undefined;
-  /** The sets that have notified it since the last `peek`. Most watches are in only one. */
+  /**
+   * A watcher set that has notified this cursor since the last `peek`. Any further ones are in `#otherSets`,
+   * but most watches are in only one set.
+   */
   #watcherSet: WatcherSet | undefined;
   #otherSets: WatcherSet[] | undefined;
 
@@ -98,8 +118,8 @@ export class WatchCursor<
   }
 
   /**
-   * Moves past the result of `peek`. Returns whether its version or revision may have another matching
-   * change.
+   * Moves past a change that `peek` returned. Returns whether another matching change may follow with the
+   * same version or revision.
    */
   advance(change: Change): boolean {
     const { source } = this;
@@ -114,7 +134,10 @@ export class WatchCursor<
     return hasMore;
   }
 
-  /** Learns of the changes whose notifications were coalesced, and asks for the next one. */
+  /**
+   * Extends `upTo` over the changes whose notifications were coalesced, and asks the watcher sets to notify
+   * this cursor again.
+   */
   catchUp(): void {
     for (; this.#watcherSet !== undefined; this.#watcherSet = this.#otherSets?.pop()) {
       this.upTo = Math.max(this.upTo, this.#watcherSet.catchUp(this));

@@ -12,7 +12,7 @@ import { compareBytes, isBeforeEnd } from "../../../packraft/bytes/byte_order.ts
 
 export interface RangeNode<Value> extends KeyRange {
   readonly value: Value;
-  /** Tie-breaker for equal ranges. */
+  /** The order in which the range was added, which breaks ties between equal ranges. */
   readonly number: number;
   left: Subtree<Value>;
   right: Subtree<Value>;

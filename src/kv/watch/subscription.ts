@@ -21,7 +21,8 @@ export class WatchSubscription implements Subscription {
   /** The size of the change that the last `next` left unread because of its `maxBytes`, or 0. */
   deferredBytes = 0;
   /**
-   * The version whose last message announced more, or 0. If nothing else matches, an empty message ends it.
+   * The version whose last message announced that more changes would follow, or 0. If no further change of
+   * that version matches, an empty message ends the version.
    */
   #openVersion = 0;
   #hasSentPrevious = false;
@@ -69,7 +70,10 @@ export class WatchSubscription implements Subscription {
     this.cursor.close();
   }
 
-  /** The size of the change's largest message. Its value and its previous value are sent in separate ones. */
+  /**
+   * The size of the key and value in a change's largest message. The change's value and its previous value
+   * are sent in separate messages.
+   */
   #measure(change: LoggedChange): number {
     const { kv, prevKv } = this.cursor.source.readEvent(change);
     return kv.key.length + Math.max(kv.value.length, prevKv?.value.length ?? 0);
@@ -94,7 +98,10 @@ export class WatchSubscription implements Subscription {
     }
   }
 
-  /** The previous entry precedes the change in a message of its own, since both can have the maximum size. */
+  /**
+   * Encodes the next message for a change from history. The key's previous entry, if any, is sent first in a
+   * message of its own, since both entries can have the maximum size.
+   */
   #encodeFromHistory(change: LoggedChange): Uint8Array {
     const { kind, kv, prevKv } = this.cursor.source.readEvent(change);
     this.#hasSentPrevious = prevKv !== undefined && !this.#hasSentPrevious;

@@ -58,7 +58,7 @@ export class WatchIndex {
     this.#filter.remove(hash);
   }
 
-  /** Equal ranges share a node. */
+  /** Adds a watcher of a range. Equal ranges share a node of the interval tree. */
   addRange(watcher: Watcher, range: KeyRange): void {
     const known = this.#ranges.find(range);
     if (known === undefined) return void this.#ranges.add(range, watcher);

@@ -13,7 +13,10 @@ import { disjoint } from "./range_tree.ts";
 
 const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 const encoder = new TextEncoder();
-/** Most watches are in the same database, and a copy of its name would take 200 B. */
+/**
+ * The most recently encoded database name, for reuse. Most watches are in the same database, and a copy of
+ * the name would take 200 B per watch.
+ */
 let lastDatabase = { name: "", bytes: new Uint8Array() };
 
 export class WatchedKeys implements ChangeFilter {

@@ -18,9 +18,12 @@ export interface Watcher {
 export class WatcherSet implements Watcher {
   /** The watchers to notify of the next change. */
   #waiting: Watcher[] = [];
-  /** They leave `#waiting` in batches. A set in its place would cost more than the rest of a notification. */
+  /**
+   * The removed watchers that may still be in `#waiting`, from which they are purged in batches. Making
+   * `#waiting` a `Set` would cost more than the rest of a notification.
+   */
   #removed: Set<Watcher> | undefined;
-  /** A watcher that lists a key twice counts twice. */
+  /** The number of watchers. A watcher that lists a key twice counts twice. */
   #count = 0;
   #lastPosition = -1;
 
@@ -59,7 +62,9 @@ export class WatcherSet implements Watcher {
 }
 
 /**
- * Most keys have a single watcher, which is stored directly: a set would double the memory per watched key.
+ * Adds a watcher to those that a key or range already has (`known`), and returns what to store for it. Most
+ * keys have a single watcher, which is stored directly: a `WatcherSet` would double the memory per watched
+ * key.
  */
 export function withWatcher(known: Watcher | undefined, watcher: Watcher): Watcher {
   if (known === undefined) return watcher;

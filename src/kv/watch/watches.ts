@@ -22,12 +22,21 @@ import {
 
 /** Approximate memory overhead per watched key, measured with V8. */
 const KEY_BYTES = 192;
-/** Overhead per range. Includes a watcher set, which outlives the other watchers and copies the bounds. */
+/**
+ * Approximate memory overhead per watched range. It includes a `WatcherSet` with its copy of the bounds,
+ * which stays after the range's other watchers have closed.
+ */
 const RANGE_BYTES = 1_024;
-/** Above this count, progress notifications drop from four to two per turnover of the change log. */
+/**
+ * With more watchers than this, progress notifications are sent twice instead of four times while the watch
+ * buffer fills once.
+ */
 const MANY_WATCHERS = 1_000;
 
-/** Rejects a watch that would silently miss changes, because `DatabaseChanges` does not record them. */
+/**
+ * Throws for a watch on the queue database that covers more than the keys that wake consumers. Such a watch
+ * would silently miss changes, because `DatabaseChanges` does not record them.
+ */
 export function checkWatchable({ database, keys, ranges }: Watch): void {
   if (database !== QUEUE_DATABASE) return;
   if (ranges.length === 0 && keys.length > 0 && keys.every(QueueKeys.isWatchable)) return;
@@ -42,7 +51,10 @@ export class DatabaseChanges {
   readonly #watches: Watches;
   readonly name: string;
   readonly #nameBytes: Uint8Array;
-  /** Cached per generation, because a lookup on every write would dominate the cost. */
+  /**
+   * The index of this database's watchers, cached until `Watches.generation` changes. A lookup on every write
+   * would dominate the cost.
+   */
   #index: WatchIndex | undefined;
   #generation = 0;
 
@@ -72,8 +84,8 @@ export class DatabaseChanges {
   }
 
   /**
-   * Called before an expiring key is overwritten. Emits the missing event if it expired but was not yet
-   * removed.
+   * Called before an expiring key is overwritten. Emits the key's "expired" event if the key has expired but
+   * has not been removed yet.
    */
   replace(expiry: KeyExpiry, version: number, hash: number, key: Uint8Array): void {
     if (expiry.isExpired(this.#watches.now())) this.add(EXPIRED, 0, version, hash, key);
@@ -146,8 +158,9 @@ export class Watches {
   }
 
   /**
-   * Triggers progress notifications. Without them, writes to other keys would compact an idle watcher's
-   * version, and it could not resume on another node.
+   * Wakes all watchers for a progress notification, if enough changes have been added since the last one.
+   * Otherwise writes to other keys would push an idle watcher's version out of the watch buffer, and the
+   * watcher could not resume on another node.
    */
   maybeWakeAll(): void {
     const everyBytes = this.#maxBytes / (this.#watchers.size > MANY_WATCHERS ? 2 : 4);
@@ -190,7 +203,10 @@ export class Watches {
     this.#generation++;
   }
 
-  /** A watcher before `start` has already lost changes, so nothing is retained for it. */
+  /**
+   * The lowest position at or after `start` that a watcher has yet to read; Infinity if there is none. A
+   * watcher before `start` has already lost changes, so nothing is retained for it.
+   */
   readonly #firstUnsent = (start: number): number => {
     let first = Infinity;
     for (const { position } of this.#watchers.keys()) {
@@ -210,7 +226,10 @@ export class Watches {
 class BufferSource implements ChangeSource<Change> {
   readonly logName = "buffer";
   compactedVersion = 0;
-  /** Whether it started before the buffer, or a snapshot skipped changes that it needs. */
+  /**
+   * Whether the watch has missed changes, because it started at a version older than the watch buffer or a
+   * snapshot install skipped them.
+   */
   #isCompacted = false;
 
   constructor(readonly watches: Watches, readonly watch: Watch, readonly keys: WatchedKeys) {}

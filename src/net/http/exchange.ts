@@ -19,33 +19,46 @@ import { validateFields } from "./fields.ts";
 
 /** Memory of an open request, excluding its fields and bodies. */
 const EXCHANGE_BYTES = 2 * 1024;
-/** As a multiple of the pool. Clients may use the windows that they had before backpressure began. */
+/**
+ * How far HTTP requests may overdraw their share of a memory pool before they are rejected, as a multiple of
+ * the share's capacity. Some overdraft is unavoidable, because clients may use the flow-control windows that
+ * they had before backpressure began.
+ */
 export const MAX_OVERDRAFT_RATIO = 2;
 /** What a connection may buffer even if its pool is overdrawn. */
 const RESERVED_BYTES = 128 * 1024;
 /** Target size of one write. */
 export const WRITE_BYTES = 64 * 1024;
-/** Fits the smallest write buffer. See `maxWriteBytes`. */
+/**
+ * The target size of one write of an open-ended response while memory is low. It fits the smallest write
+ * buffer. See `maxWriteBytes`.
+ */
 const SMALL_WRITE_BYTES = 4_000;
 const NO_BYTES = new Uint8Array();
-/** Its blocks are small, because a pending request retains its whole block. */
+/**
+ * Allocates copies of request bodies. Its blocks are small, because a pending request retains its whole
+ * block.
+ */
 const arena = new ByteArena(8 * 1024);
 const encoder = new TextEncoder();
 
-/** HTTP/1.1 or HTTP/2. Its `fill` appends response bodies to the output, up to about `WRITE_BYTES`. */
+/**
+ * The HTTP/1.1 or HTTP/2 protocol state of a connection. Its `fill` appends response bodies to the output, up
+ * to about `WRITE_BYTES`.
+ */
 export interface Framing extends Session {
   /** @param length undefined for a stream, and for a status that has no content */
   sendHead(exchange: Exchange, response: HttpResponse, length: number | undefined): void;
-  /** The exchange has more of its response body, or has reached its end. */
+  /** Called when the exchange has more of its response body to send, or has reached the end of it. */
   onBodyAvailable(exchange: Exchange): void;
-  /** The handler took the buffered part of the request body, or is waiting for more. */
+  /** Called when the handler has taken the buffered part of the request body, or is waiting for more. */
   onBodyRead(exchange: Exchange): void;
   reset(exchange: Exchange, cause: "cancel" | "internalError"): void;
 }
 
 /** A connection as seen by its session. */
 export interface SessionHost extends ConnectionHandle {
-  /** The bytes of the next write. */
+  /** The buffer for the connection's next write, to which the session appends its output. */
   readonly output: ByteWriter;
   /** The value of the Date field. */
   readonly date: string;
@@ -82,18 +95,27 @@ export class Exchange implements HttpRequest {
   /** Whether `unsent` is the end of the body. */
   isLastChunk = false;
   readonly #session: Framing;
-  /** One buffer rather than a list, so that tiny frames cost no more than their content. */
+  /**
+   * The part of the request body that has arrived but has not been read. It is one buffer rather than a list,
+   * so that tiny frames cost no more than their content.
+   */
   #unread: Uint8Array | ByteWriter = NO_BYTES;
-  /** Takes the place of `#unread` while a `read` waits. */
+  /**
+   * The buffer that a waiting `read` has supplied. While it is set, arriving body bytes go there instead of
+   * to `#unread`.
+   */
   #destination: ByteWriter | undefined;
   readonly #closeListeners: (() => void)[] = [];
   /** What follows `unsent` in a body that is not streamed, in reverse order. */
   #parts: Uint8Array[] | undefined;
   #chunks: AsyncIterator<Uint8Array> | undefined;
   #wakeReader: (() => void) | undefined;
-  /** The reader waits for more than this. */
+  /** A waiting reader is woken once more than this many bytes of the body are unread. */
   #awaitedBytes = 0;
-  /** Its connection's, unless it needs another share. */
+  /**
+   * The account to which this request's memory is charged. It is the connection's account, unless `chargeTo`
+   * has moved the request to another share.
+   */
   #account: Account;
   #chargedBytes = 0;
   #hasInputEnded = false;
@@ -123,8 +145,8 @@ export class Exchange implements HttpRequest {
   }
 
   /**
-   * Whether buffering more of the body would take too much memory. A request that is being read has reserved
-   * its own.
+   * Whether buffering more of the request body would take too much memory. Never true while a handler that
+   * has yet to respond is reading the body, because the handler has reserved memory for it.
    */
   get isOverdrawn(): boolean {
     const { memory } = this;

@@ -6,19 +6,22 @@
 import type { ByteWriter } from "../../../packraft/mod.ts";
 import type { Fields, RequestHead } from "./message.ts";
 
-/** Limit on a header or trailer section, including the overhead of each field. */
+/** The size limit of a header or trailer section, including the overhead of each field. */
 export const MAX_HEADER_BYTES = 64 * 1024;
-/** RFC 9113, 6.5.2. */
+/**
+ * The size that each field counts towards header limits, in addition to its name and value (RFC 9113, 6.5.2).
+ */
 export const FIELD_OVERHEAD_BYTES = 32;
 
 const NAME = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
 const METHOD = new RegExp(NAME, "i");
 const VALUE = /^(?![ \t])[\t -~\x80-\xff]*(?<![ \t])$/;
 const AUTHORITY = /^[\w.~%!$&'()*+,;=:[\]-]*$/;
-/** Allows raw UTF-8, which curl sends. */
+/** Matches a request target in origin form (a path and query). It allows raw UTF-8, which curl sends. */
 const ORIGIN_FORM = /^\/[!-~\x80-\xff]*$/;
 /**
- * As the authority, etcd's Go client 3.4 can send a URL, and 3.5.0 a list of them. The first stands for all.
+ * Captures the first endpoint in the list of URLs that etcd's Go client 3.5.0 sends as the authority. That
+ * endpoint stands for all of them. Version 3.4 can send a single URL.
  */
 const ETCD_ENDPOINTS = /^#initially=\[([^;]*)[;\]]/;
 const URL_SCHEME = /^https?:\/\//;
@@ -30,7 +33,10 @@ export function isValidField(name: string, value: string): boolean {
 
 const validated = new WeakSet<Fields>();
 
-/** Prevents response splitting by a handler that echoes its input. */
+/**
+ * Throws a `TypeError` if a response field has an invalid name or value. This prevents response splitting by
+ * a handler that echoes its input.
+ */
 export function validateFields(fields?: Fields): void {
   if (fields === undefined || validated.has(fields)) return;
   for (const name in fields) {
@@ -44,7 +50,10 @@ export function appendField(headers: Map<string, string>, name: string, value: s
   headers.set(name, before === undefined ? value : `${before}${name === "cookie" ? ";" : ","} ${value}`);
 }
 
-/** Returns undefined if the request is malformed, which includes a repeated Host or Content-Length. */
+/**
+ * Validates a request's method, target and authority, and builds its head. Returns undefined if the request
+ * is malformed, which includes a repeated Host or Content-Length.
+ */
 export function parseHead(
   method: string,
   target: string,
@@ -69,10 +78,12 @@ export function parseHead(
   };
 }
 
-/** Keeps the argument list within the stack. */
+/**
+ * The most bytes that one call of `String.fromCharCode` decodes, so that its argument list fits on the stack.
+ */
 const DECODE_BYTES = 8 * 1024;
 
-/** Not `TextDecoder`, whose "latin1" is Windows-1252. */
+/** Decodes bytes as ISO 8859-1. `TextDecoder` cannot be used, because its "latin1" is Windows-1252. */
 export function decodeLatin1(bytes: Uint8Array, start = 0, end = bytes.length): string {
   let text = "";
   for (let at = start; at < end; at += DECODE_BYTES) {

@@ -14,7 +14,10 @@ import { ConnectionFailure } from "./http2_frames.ts";
 export interface Field {
   readonly name: string;
   readonly value: string;
-  /** Set by the session, so that a field in the table is validated only once. */
+  /**
+   * Whether the field is known to be a valid HTTP/2 field that is not a pseudo-header. The session sets it,
+   * so that a field in the HPACK table is validated only once.
+   */
   isRegular?: boolean;
 }
 
@@ -28,8 +31,9 @@ const STATIC_TABLE: readonly Field[] = staticTable.table.map(({ name, value }: F
 const STATIC_INDEXES = new Map(STATIC_TABLE.map(({ name }, i) => [name, i + 1]));
 
 /**
- * The leading bit of each representation (6), and of a Huffman-coded string (5.2). An integer fills the bits
- * below.
+ * The leading bit of an indexed field (RFC 7541, section 6). The next constants are those of the other
+ * representations, and of a Huffman-coded string (section 5.2). An integer fills the bits below the leading
+ * bit.
  */
 const INDEXED = 0x80;
 const INCREMENTAL = 0x40;
@@ -44,7 +48,7 @@ const HUFFMAN_TREE = buildHuffmanTree(huffman.encode);
 const symbols = new ByteWriter();
 
 export class HpackDecoder {
-  /** Newest first. */
+  /** HPACK's dynamic table, newest field first. */
   readonly #table: Field[] = [];
   #tableBytes = 0;
   #maxTableBytes = MAX_TABLE_BYTES;
@@ -103,7 +107,7 @@ export class HpackDecoder {
   }
 }
 
-/** Reads the primitive types (5). */
+/** Reads HPACK's integers and strings from a field block (RFC 7541, section 5). */
 class BlockReader {
   readonly #bytes: Uint8Array;
   #offset = 0;
@@ -198,7 +202,10 @@ function writeString(output: ByteWriter, text: string): void {
   writeLatin1(output, text);
 }
 
-/** Leaves `leadingBit` and the bits above it clear. */
+/**
+ * Writes an HPACK integer whose prefix is the bits below `leadingBit`. It leaves `leadingBit` and the bits
+ * above it clear.
+ */
 function writeInteger(output: ByteWriter, leadingBit: number, value: number): void {
   const maxPrefix = leadingBit - 1;
   output.u8(Math.min(value, maxPrefix));

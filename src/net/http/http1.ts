@@ -9,15 +9,18 @@ import { Exchange, type Framing, type SessionHost } from "./exchange.ts";
 import { writeLatin1 } from "./fields.ts";
 import { ParseFailure, RequestParser } from "./http1_parser.ts";
 
-/** Input per call to `receive`. It may consist of thousands of chunks. */
+/**
+ * The most input that one call to `receive` parses. A limit is needed because the input may consist of
+ * thousands of tiny chunks.
+ */
 const PARSE_BYTES = 8 * 1024;
-/** Reading pauses while a handler is this far behind. */
+/** Reading pauses while this much of a request body is waiting for its handler to read it. */
 const MAX_UNREAD_BYTES = 64 * 1024;
 const CR = 0x0d;
 const LF = 0x0a;
 const CLOSE_OPTION = /\bclose\b/i;
 
-/** Optional, but clients show them to users. */
+/** The reason phrase for each status code. Phrases are optional, but clients show them to users. */
 export const REASON_PHRASES: Readonly<Record<number, string>> = {
   200: "OK",
   201: "Created",
@@ -48,7 +51,10 @@ export class Http1Session implements Framing {
       this.#exchange?.receiveEnd();
     },
   });
-  /** Undefined once the response has been sent. The rest of the request body is then discarded. */
+  /**
+   * The current request. Undefined once its response has been sent; the rest of the request body is then
+   * discarded.
+   */
   #exchange: Exchange | undefined;
   #isInBody = false;
   #isHttp10 = false;
@@ -96,7 +102,9 @@ export class Http1Session implements Framing {
   }
 
   /**
-   * A client may half-close and wait for its response. For a stream, this is the only sign that it has left.
+   * Handles the end of the client's input. A client may half-close and wait for its response, so the request
+   * normally continues. An open-ended response is ended, because this is the only sign that its client has
+   * left.
    */
   receiveEnd(): void {
     this.#hasInputEnded = this.#isLastRequest = true;

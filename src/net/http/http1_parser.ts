@@ -20,7 +20,10 @@ const LINE_GRAMMARS: Readonly<Record<string, RegExp>> = {
   BODY_CHUNKHEAD: /^0*[0-9a-f]{1,12}([ \t]*;[\t -~\x80-\xff]*)?$/i,
   BODY_CHUNKTRAILERS: FIELD_LINE,
 };
-/** Matches only a prefix: a pattern that could fail after the authority would backtrack in quadratic time. */
+/**
+ * Matches the scheme and authority of a request target in absolute form. It matches only that prefix, because
+ * a pattern that could fail after the authority would backtrack in quadratic time.
+ */
 const ABSOLUTE_FORM = /^https?:\/\/([^/?]+)\/?/i;
 
 /** Why a request cannot be parsed. The connection is unusable afterwards. */
@@ -70,7 +73,10 @@ export class RequestParser extends HTTPParser {
     throw this.info.method === -1 ? new ParseFailure(501, "unknown method") : malformed("request");
   }
 
-  /** Returning true stops the library's loop. */
+  /**
+   * The library's handler for the start of a request. Once a request has ended, this returns true, which
+   * stops the library's loop before it parses a pipelined request.
+   */
   override REQUEST_LINE(): boolean | undefined {
     return this.#hasEnded || super.REQUEST_LINE();
   }

@@ -55,7 +55,10 @@ export const ERROR = {
 
 export type ErrorName = keyof typeof ERROR;
 
-/** A connection error (5.4.1). Not an `Error`, whose stack trace would make malformed input expensive. */
+/**
+ * An HTTP/2 connection error (RFC 9113, 5.4.1). It is not an `Error`, whose stack trace would make malformed
+ * input expensive.
+ */
 export class ConnectionFailure {
   constructor(readonly code: ErrorName, readonly message: string) {}
 }
@@ -71,7 +74,10 @@ export interface Frame {
 export const SETTING_BYTES = 6;
 export const PRIORITY_BYTES = 5;
 
-/** Whether each type belongs to a stream, and the payload lengths that are not a connection error. */
+/**
+ * For each frame type, whether it belongs to a stream or to the connection, and which payload lengths are not
+ * a connection error.
+ */
 const FRAME_RULES: Readonly<Record<number, { hasStream?: boolean; allows?: (length: number) => boolean }>> = {
   [FRAME.data]: { hasStream: true },
   [FRAME.headers]: { hasStream: true },

@@ -37,7 +37,10 @@ export class HttpError extends DraftyError {
   override readonly code: keyof typeof ERROR_CODES;
   override readonly fault: Fault;
   readonly status: number;
-  /** The code is sent in a header because clients show the body to users verbatim. */
+  /**
+   * The response's headers, which include the error code. The code is sent in a header because clients show
+   * the body to users verbatim.
+   */
   readonly headers: Readonly<Record<string, string>>;
 
   constructor(code: HttpError["code"], message: string, headers: Readonly<Record<string, string>> = {}) {
@@ -59,8 +62,8 @@ export function overloaded(share: Share): HttpError {
 }
 
 /**
- * Deno KV's clients retry 5xx responses indefinitely, so those are only for what was not applied and never
- * will be.
+ * Converts any error to an `HttpError`. Deno KV's clients retry 5xx responses indefinitely, so a 5xx status
+ * is used only for a request that was not applied and never will be.
  */
 export function toHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error;

@@ -33,14 +33,21 @@ import { type Exchange, MAX_OVERDRAFT_RATIO, WRITE_BYTES } from "./exchange.ts";
  */
 const GRACE_MS = 1_000;
 const FLUSH_MS = 500;
-/** Allows about 250 requests per turn, since their asynchronous work is not timed. */
+/**
+ * The CPU cost that is charged to the scheduler for each HTTP request, as the number of bytes that take as
+ * long to process. It allows about 250 requests per event loop iteration. A fixed cost is needed because
+ * their asynchronous work is not timed.
+ */
 const REQUEST_COST_BYTES = 12 * 1024;
 /**
  * Requests allowed per connection even if the pool is overdrawn, so that a few clients cannot lock out the
  * rest.
  */
 const RESERVED_REQUESTS = 4;
-/** A gRPC client opens one health watch per connection, and needs no token for it. */
+/**
+ * The most open-ended responses that a connection may have for requests without a token. A gRPC client opens
+ * one health watch per connection, and needs no token for it.
+ */
 const MAX_UNAUTHENTICATED_STREAMS = 4;
 
 /** Handles the listener's requests. */
@@ -56,7 +63,7 @@ export interface HttpListenerOptions extends ListenerContext {
   readonly port: Port;
   readonly wallNow: () => number;
   readonly trust: TrustConfig;
-  /** Decides whose limits apply. Handlers must still authenticate every request. */
+  /** Finds the identity whose limits apply to a request. Handlers must still authenticate every request. */
   readonly identify: (request: HttpRequest) => Identity | undefined;
   /**
    * Counts an open-ended response against its token's limit, and ends it when that token is revoked. Called
@@ -205,8 +212,9 @@ export class HttpListener {
   }
 
   /**
-   * An open-ended response holds memory for as long as its client likes, so each one counts against a limit:
-   * its token's, or else its connection's. Returns the rejection, if that limit has been reached.
+   * Counts an open-ended response against its token's limit on streams or, without a token, its connection's.
+   * Such a response holds memory for as long as its client likes. Returns the rejection to send instead, if
+   * the limit has been reached.
    */
   #countStream(session: HttpSession, exchange: Exchange, response: HttpResponse): HttpResponse | undefined {
     if (!isOpenEnded(response) || exchange.isLongLived || exchange.isClosed) return undefined;

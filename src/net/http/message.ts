@@ -18,11 +18,11 @@ export interface ConnectionHandle {
   readonly certificate?: HttpCertificate | undefined;
   /** True for HTTP/2. */
   readonly isMultiplexed?: boolean;
-  /** How many of its requests are waiting for their handlers. */
+  /** How many of the connection's requests have a handler that has not responded yet. */
   readonly handlerCount?: number;
   /**
-   * A handler is timed only up to its first `await`, so later work whose cost the client controls must run in
-   * it.
+   * The node's scheduler. A handler is timed only up to its first `await`, so later work whose cost the
+   * client controls must run through the scheduler.
    */
   readonly scheduler: Pick<Scheduler, "run">;
 }
@@ -37,16 +37,24 @@ export interface RequestHead {
   readonly query: string;
   /** Names are lowercase, and repeated fields are joined. */
   readonly headers: ReadonlyMap<string, string>;
-  /** The transport enforces it. Undefined if the length is not known in advance. */
+  /**
+   * The declared length of the body, which the transport enforces. Undefined if the length is not known in
+   * advance.
+   */
   readonly contentLength: number | undefined;
 }
 
 /** A request, which reaches its handler before its body does. */
 export interface HttpRequest extends RequestHead {
   readonly connection: ConnectionHandle;
-  /** Whose shares of the pools it uses. This does not replace authentication. */
+  /**
+   * The identity whose shares of the memory pools this request uses. This does not replace authentication.
+   */
   readonly holder?: ShareHolder | undefined;
-  /** Turns it into a long-lived stream, whose memory in the transport is charged to `memory` instead. */
+  /**
+   * Marks the request as a long-lived stream. The memory that the transport holds for it is charged to
+   * `memory` from then on.
+   */
   keepOpen(memory: Share): void;
   /**
    * Resolves to the length of the body once all of it has arrived, or to undefined once more than `maxBytes`
@@ -101,23 +109,25 @@ export class ByteParts {
 
 export interface HttpResponse {
   readonly status: number;
-  /** The transport adds Date, Content-Length, Transfer-Encoding and Connection. */
+  /**
+   * The response's header fields. The transport adds Date, Content-Length, Transfer-Encoding and Connection.
+   */
   readonly headers?: Fields;
   /**
-   * An iterable is streamed. Its next chunk is requested once the previous one has been sent, so each stream
-   * holds one chunk, which its handler must account for. If it throws, the stream is reset. Release resources
-   * in {@linkcode HttpRequest.onClose}: a generator that is waiting, or never started, does not run its
-   * `finally`.
+   * The response's content. An iterable is streamed. Its next chunk is requested once the previous one has
+   * been sent, so each stream holds one chunk, which its handler must account for. If the iterable throws,
+   * the stream is reset. Release resources in {@linkcode HttpRequest.onClose}: a generator that is waiting,
+   * or never started, does not run its `finally`.
    */
   readonly body?: string | Uint8Array | ByteParts | AsyncIterable<Uint8Array>;
   /**
-   * Whether a streamed body ends by itself. Like a complete one, it is then sent despite a half-close or
-   * shutdown.
+   * Whether a streamed body ends by itself, unlike a watch. If so, it is sent to its end despite a half-close
+   * or shutdown, like a body that is not streamed.
    */
   readonly isFinite?: boolean;
   /**
-   * Read after the body has ended, so a stream may fill them in late. HTTP/1.1 sends them only after a
-   * stream.
+   * The response's trailer fields. They are read after the body has ended, so a stream may fill them in late.
+   * HTTP/1.1 sends them only after a streamed body.
    */
   readonly trailers?: Fields;
 }
@@ -127,7 +137,10 @@ export function isOpenEnded({ body, isFinite }: HttpResponse): boolean {
   return typeof body === "object" && Symbol.asyncIterator in body && !isFinite;
 }
 
-/** A thrown `HttpError` becomes its response. Any other error is logged and becomes a 500. */
+/**
+ * Produces the response to a request. A thrown `HttpError` becomes the response. Any other error is logged
+ * and becomes a 500.
+ */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
 
 /** A one-line plain text response. */

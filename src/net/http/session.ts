@@ -11,10 +11,14 @@ import { Http1Session } from "./http1.ts";
 import { Http2Session } from "./http2.ts";
 import { PREFACE } from "./http2_frames.ts";
 
-/** No HTTP/1.1 method starts like this. */
+/**
+ * The first bytes of HTTP/2's connection preface, which identify the protocol: no HTTP/1.1 method starts like
+ * this.
+ */
 const HTTP2_PREFIX = PREFACE.subarray(0, 3);
 /**
- * A client that was just served may be sending its next request, and could not tell whether that was applied.
+ * How long after its last write a connection is protected from eviction. A client that was just served may be
+ * sending its next request, and if the connection closed, it could not tell whether that request was applied.
  */
 const REUSE_GRACE_MS = 1_000;
 
@@ -32,13 +36,19 @@ export class HttpSession implements Session, SessionHost {
   readonly scheduler: Scheduler;
   readonly peerHost: string;
   readonly certificate: HttpCertificate | undefined;
-  /** A queued connection has authenticated and is waiting for a slot. Its input is not processed. */
+  /**
+   * Whether the connection holds one of the port's slots for authenticated connections. A queued connection
+   * has authenticated and is waiting for a slot, and its input is not processed.
+   */
   state: "unauthenticated" | "queued" | "holdingSlot" = "unauthenticated";
-  /** Requests whose handler is running, and responses that are being sent. */
+  /**
+   * The number of requests whose handler is running. `responseCount` and `streamingCount` count the finite
+   * and the open-ended responses that are being sent.
+   */
   handlerCount = 0;
   responseCount = 0;
   streamingCount = 0;
-  /** The open-ended responses to requests without a token. */
+  /** The number of open-ended responses in progress for requests without a token. */
   unauthenticatedStreamCount = 0;
   readonly #host: HttpHost;
   #framing: Framing | undefined;
@@ -72,7 +82,10 @@ export class HttpSession implements Session, SessionHost {
     return this.state === "holdingSlot";
   }
 
-  /** Clients resend a write whose response was lost, so a connection that may have one is not evicted. */
+  /**
+   * Whether the client may be waiting for a response, which protects the connection from eviction. Clients
+   * resend a write whose response was lost.
+   */
   get hasPendingResponses(): boolean {
     if (this.state !== "holdingSlot") return this.state === "queued";
     const { unsentBytes, isFlushDue, lastWriteMs } = this.connection;

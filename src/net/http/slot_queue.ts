@@ -12,11 +12,20 @@ import type { ConnectionTable } from "../mod.ts";
 import { countQueuedHttpConnections, type NodeLimits, type Timers } from "../../runtime/mod.ts";
 import type { HttpSession } from "./session.ts";
 
-/** The rest of the new connections are reserved for health checks. */
+/**
+ * The fraction of the limit on new connections that may be waiting for a slot. The rest is reserved for
+ * health checks.
+ */
 const WAITING_FRACTION = 7 / 8;
-/** Slots are polled, because they also become available when a connection has been idle for long enough. */
+/**
+ * How often queued connections try again to get a slot. Polling is needed because a slot also becomes
+ * available when a connection has been idle for long enough.
+ */
 const RETRY_MS = 10;
-/** Each failed attempt scans the table. */
+/**
+ * The most failed attempts to assign a slot in one round of retries. Each failed attempt scans the connection
+ * table.
+ */
 const MAX_FAILURES_PER_RETRY = 16;
 
 interface Waiter {
@@ -68,7 +77,10 @@ export class SlotQueue {
     for (const session of this.#waiters.keys()) this.#finish(session, "this node is shutting down");
   }
 
-  /** Requests end soon, but waiting for a watch to end is pointless. */
+  /**
+   * Whether a slot is likely to become available for this identity, because a connection that it may replace
+   * has no open-ended response. Requests end soon, but waiting for a watch to end is pointless.
+   */
   #expectsSlot(identity: Identity): boolean {
     return this.#table.findReplaceable(identity).some((group) =>
       group.values().some(({ session }) => (session as HttpSession).streamingCount === 0)

@@ -32,7 +32,7 @@ interface PeerFrameEncoderOptions {
   readonly clusterId: string;
   readonly node: number;
   readonly addresses: NodeAddresses;
-  /** Undefined for a custom state machine. */
+  /** This node's configured storage quota. Undefined for a custom state machine. */
   readonly quotaBytes: number | undefined;
   readonly replica: Pick<Replica<unknown>, "clusterUid" | "incarnation" | "store" | "claimedAddress">;
   readonly loop: Pick<EventLoop, "wallMs">;
@@ -46,7 +46,10 @@ export class PeerFrameEncoder {
   readonly #frame = new ByteWriter();
   /** Headers for every envelope: the name of a custom state machine. */
   readonly #ownHeaders: Uint8Array | undefined;
-  /** Adds the storage quota, which only the leader needs. */
+  /**
+   * The envelope headers for an AppendEntries response: `#ownHeaders` plus this node's storage quota, which
+   * only the leader needs.
+   */
   readonly #appendResponseHeaders: Uint8Array | undefined;
 
   constructor(options: PeerFrameEncoderOptions) {
@@ -59,7 +62,7 @@ export class PeerFrameEncoder {
     this.#appendResponseHeaders = concatHeaders(this.#ownHeaders, quota);
   }
 
-  /** The frame is valid until the next call. */
+  /** Encodes a message to node `to`, with its envelope. The returned frame is valid until the next call. */
   encode(to: number, message: PeerMessage | ProposalMessage, luid = ""): Uint8Array {
     const { clusterId, node, replica, loop, tokens, tracer } = this.#options;
     const { host, peerPort, addressIndex } = this.#advertiser.current;
@@ -100,7 +103,7 @@ class AddressAdvertiser {
   readonly #advertisedAddress: MemberAddress;
   readonly #isReachable: (address: MemberAddress) => boolean;
   readonly #claim: ClaimAddress;
-  /** The cached result and the host it was derived from. */
+  /** The cached value of `current`, and the host that it was derived from. */
   #last: EnvelopeAddress & { readonly sourceHost: string } | undefined;
 
   constructor({ listenAddress, advertisedAddress = listenAddress }: NodeAddresses, claim: ClaimAddress) {

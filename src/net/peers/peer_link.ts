@@ -22,10 +22,16 @@ import type { ByteStream, Platform, SocketError, StreamHandler } from "../../run
  * reconnecting reveals that a host name now resolves to a different host, or to two.
  */
 const MAX_AGE_FACTOR = 5;
-/** Longer with TLS: handshakes are expensive, and the certificate already identifies the peer. */
+/**
+ * The maximum age of a TLS connection, in multiples of `stallMs`. It is longer than without TLS, because
+ * handshakes are expensive and the certificate already identifies the peer.
+ */
 const MAX_TLS_AGE_FACTOR = 60;
 const QUIET_MS = 20;
-/** A completed write may still be in the socket buffer. It is assumed to drain at least this fast. */
+/**
+ * The lowest assumed rate at which the socket buffer drains. It is used to estimate when a completed write
+ * has actually been sent.
+ */
 const MIN_BYTES_PER_MS = 1_000;
 /**
  * The connect timeout, in multiples of `stallMs`: TLS takes two round trips, and either host may pause. This
@@ -33,11 +39,14 @@ const MIN_BYTES_PER_MS = 1_000;
  */
 const CONNECT_FACTOR = 2;
 /**
- * The write timeout while the peer keeps responding. A full socket buffer reports progress only every
- * megabyte or so.
+ * The write timeout while the peer keeps responding, in multiples of `stallMs`. It is long because a full
+ * socket buffer reports progress only every megabyte or so.
  */
 const SLOW_WRITE_FACTOR = 5;
-/** A rejection is the only thing that a peer ever sends on this connection. */
+/**
+ * The size of a link's read buffer. A rejection is the only thing that a peer ever sends on an outbound
+ * connection.
+ */
 const MAX_REJECTION_BYTES = 1024;
 /** A buffer that grew beyond this during a burst is not reused. */
 const MAX_REUSED_BUFFER_BYTES = 4 * 1024 * 1024;
@@ -81,7 +90,7 @@ export class PeerLink implements StreamHandler {
   #lastWriteMs = 0;
   /** When the peer last sent a message on any connection, or when this connection opened. */
   #lastContactMs = 0;
-  /** When the last connection attempt ended, and how long the last successful one took. */
+  /** When the last connection attempt ended. `#connectMs` is how long the last successful one took. */
   #openedMs = 0;
   #connectMs = 0;
   /** When the bytes written so far have presumably left the socket buffer. */
@@ -118,14 +127,17 @@ export class PeerLink implements StreamHandler {
     if (this.#stream !== undefined) this.#write(this.#stream);
   }
 
-  /** Allows for the round trip, and for the connection that the peer must open to respond. */
+  /**
+   * Whether the peer has been silent for so long that the connection should be reopened. The timeout allows
+   * for the round trip, and for the connection that the peer must open to respond.
+   */
   #isPeerSilent(nowMs: number): boolean {
     return nowMs - this.#lastContactMs > this.#options.stallMs + 2 * this.#connectMs;
   }
 
   /**
-   * Waits for a lull: switching connections could reorder messages, and the peer rejects out-of-order
-   * appends.
+   * Whether the connection has reached its maximum age and is quiet. Replacing it must wait for a lull,
+   * because switching connections could reorder messages, and the peer rejects out-of-order appends.
    */
   #isDueForReplacement(nowMs: number): boolean {
     const ageFactor = this.#stream?.verification === undefined ? MAX_AGE_FACTOR : MAX_TLS_AGE_FACTOR;

@@ -29,7 +29,8 @@ export interface PeerAddress {
 /** The address that a peer advertises in its messages. */
 export interface AdvertisedAddress extends PeerAddress {
   /**
-   * Index of the configuration containing this address; 0 if there is none or the peer does not listen there.
+   * The log index of the configuration that contains this address; 0 if there is none, or the peer does not
+   * listen at that configuration's address.
    */
   readonly addressIndex: number;
 }
@@ -218,7 +219,11 @@ export class PeerLinks {
     });
   }
 
-  /** @param code the socket error's */
+  /**
+   * Logs a throttled warning about lost messages to a peer.
+   *
+   * @param code the code of the socket error, if there was one
+   */
   #warnOfLoss(peer: number, text: string, code: string | undefined): void {
     const { warnings, view } = this.#options;
     // Before the first term, a refused connection is expected and only logged as info: the nodes of a new

@@ -31,11 +31,20 @@ import type { Connection } from "../connection.ts";
 import { Listener, type ListenerContext } from "../listener.ts";
 import { PacketSession } from "../packet_session.ts";
 
-/** Must exceed the maximum linger. */
+/**
+ * How long an inbound peer connection may be idle before it is closed. It must exceed the longest time for
+ * which a sender keeps an idle connection open (its linger).
+ */
 const IDLE_TIMEOUT_MS = 5_000;
-/** A seven-node cluster needs six, or one per in-flight message in one-shot mode. */
+/**
+ * The connection limit of the peer port. A seven-node cluster needs six connections, or one per in-flight
+ * message in one-shot mode.
+ */
 const MAX_CONNECTIONS = 256;
-/** The caller of a forwarded write is not known until its frame is complete. */
+/**
+ * The holder to which incomplete frames of forwarded writes are charged. The real caller of a forwarded write
+ * is not known until its frame is complete.
+ */
 const FORWARDERS: ShareHolder = { name: "(forwarded writes)", role: "write" };
 
 export interface PeerListenerOptions extends ListenerContext {
@@ -113,7 +122,10 @@ class PeerSession extends PacketSession {
     connection.close();
   }
 
-  /** Forwarded writes have a connection of their own, which gets neither Raft's priority nor its memory. */
+  /**
+   * Marks this connection as carrying forwarded writes. Peers use a separate connection for those, which gets
+   * neither Raft's scheduling priority nor Raft's memory pool.
+   */
   #markAsForwarding(): void {
     this.isRaft = false;
     this.connection.account.moveTo(this.#options.capacity.transport.share(FORWARDERS));

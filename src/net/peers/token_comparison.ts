@@ -20,7 +20,10 @@ export class TokenComparison {
     this.#retentionMs = retentionMs;
   }
 
-  /** Sent in every envelope. Undefined if authentication is off. */
+  /**
+   * The envelope header with the checksum of this node's tokens, which is sent in every peer message.
+   * Undefined if authentication is off.
+   */
   get header(): Uint8Array | undefined {
     const checksum = this.#access?.checksum;
     if (checksum === undefined) return undefined;

@@ -28,12 +28,13 @@ import type { EtcdOptions } from "./response_reader.ts";
 import { untilAborted } from "../requests/mod.ts";
 
 const database = ETCD_DATABASE;
-/** Of the lease that is granted if the caller has none. */
+/** The TTL of the lease that is granted for a caller that passes no lease. */
 const DEFAULT_TTL_SECONDS = 60;
-/** A waiter outlasts any outage. */
+/** Call options with a timeout of a week, so that a waiter outlasts any outage. */
 const THROUGH_OUTAGES = { timeoutMs: 7 * 24 * 3_600_000 };
 /**
- * No pool is charged for a cancelled call, so new ones wait while this many are still leaving their queues.
+ * New calls wait while this many cancelled calls are still removing their keys from the queues, because no
+ * memory pool is charged for a cancelled call.
  */
 const MAX_LEAVING = 1_024;
 const RETRY_MS = 100;
@@ -50,7 +51,7 @@ export interface LeaderKey {
 interface CampaignRequest {
   readonly name: Uint8Array;
   readonly lease: bigint;
-  /** Undefined for a lock. */
+  /** The value that the candidate proclaims. Undefined for a lock. */
   readonly value?: Uint8Array;
 }
 
@@ -69,7 +70,10 @@ export class Elections {
     this.#etcd = etcd;
   }
 
-  /** Resolves once the caller has won. Rejects with "sessionExpired" if its key is gone by its turn. */
+  /**
+   * Joins the queue of a lock or election, and resolves once the caller has won. Rejects with
+   * "sessionExpired" if the caller's key is gone when its turn comes.
+   */
   async campaign(
     request: CampaignRequest,
     signal: AbortSignal,
@@ -145,7 +149,10 @@ export class Elections {
     }
   }
 
-  /** Watches only the contender just ahead, so that a release wakes one waiter. */
+  /**
+   * Waits until `key` is the oldest in its queue, and resolves to the revision at which no older key was
+   * left. It watches only the contender just ahead, so that a release wakes one waiter.
+   */
   async #waitForTurn(
     queue: KeySpan,
     key: Uint8Array,
@@ -167,7 +174,10 @@ export class Elections {
     return kv.createRevision;
   }
 
-  /** Resolves to the revision, or rejects with "notElected". */
+  /**
+   * Updates the leader's value without a new election. Resolves to the revision, or rejects with
+   * "notElected".
+   */
   async proclaim(
     { key, rev, lease }: LeaderKey,
     value: Uint8Array,
@@ -190,7 +200,10 @@ export class Elections {
     return (await this.#etcd.txn(request, options)).revision;
   }
 
-  /** Rejects with "noCandidate" if there is none. */
+  /**
+   * Reads the key and value of an election's current leader. Rejects with "noCandidate" if there is no
+   * leader.
+   */
   async leader(name: Uint8Array, timeoutMs?: number): Promise<{ revision: number; kv: HistoryEntry }> {
     const { revision, kv } = await this.#find("oldest", toQueue(name), { timeoutMs });
     if (kv === undefined) throw new RejectedError("the election has no leader", "noCandidate");
@@ -211,7 +224,11 @@ export class Elections {
     const queue = toQueue(name);
     let revision = 0;
     let sentRevision = 0;
-    /** Returns what to watch next. It is a function, so that the value is not retained during the wait. */
+    /**
+     * Sends the current leader if it has changed. Returns the keys to watch next, or undefined if there was
+     * no memory to send. It is a separate function, so that the leader's value is not retained during the
+     * wait.
+     */
     const sendLeader = async (): Promise<KeySpan | undefined> => {
       const { kv, ...found } = await this.#find("oldest", { ...queue, revision }, {
         ...THROUGH_OUTAGES,
@@ -236,8 +253,8 @@ export class Elections {
   }
 
   /**
-   * Unlike a sorted range, it holds one entry however long the queue is. A compacted revision means the
-   * current one.
+   * Finds the key in a range with the oldest or newest create revision. Unlike a sorted range read, it holds
+   * one entry however long the range is. If the requested revision is compacted, it reads the current one.
    */
   async #find(which: "oldest" | "newest", request: RangeRequest, options: ReadOptions): Promise<Found> {
     const { reader } = this.#store;

@@ -11,33 +11,45 @@ import type { StoreService } from "../store_service.ts";
 import type { EventCache } from "../store_watch.ts";
 import { estimateEntryBytes, readEach, ReadSize, RetainedRead } from "./retained_read.ts";
 
-/** A single event may be larger, since all watchers share its bytes. */
+/**
+ * The most bytes of encoded events that a batch holds in memory. A larger batch is streamed instead. A single
+ * event may be larger, since all watchers share its bytes.
+ */
 const MAX_INLINE_BYTES = 128 * 1024;
 
 export interface EventSink<Event extends { readonly length: number }> {
-  /** Shared by all sinks with the same encoding. */
+  /** The cache of encoded events, shared by all sinks with the same encoding. */
   readonly cache: EventCache<Event>;
-  /** The event's bytes are views of the store. */
+  /** Encodes an event. The bytes of the argument are views of the store. */
   encode(event: RevisionEvent): Event;
   /** The length that `encode` would return. */
   measure(event: RevisionEvent): number;
-  /** Returns false, and charges nothing, if an increase does not fit. */
+  /**
+   * Changes the memory charged to the stream for unsent events. Returns false, and charges nothing, if an
+   * increase does not fit.
+   */
   tryCharge(deltaBytes: number): boolean;
 }
 
-/** Whole revisions, in one of two forms. */
+/**
+ * The events of one watch response, which cover whole revisions. They are either already encoded (`events`)
+ * or read while the response is sent (`streamed`).
+ */
 export interface BatchEvents<Event> {
-  /** Their length stays charged to the sink. */
+  /** The encoded events. Their total length stays charged to the sink. */
   readonly events?: readonly Event[];
-  /** One read per fragment. The sink must dispose them. */
+  /** One read of events for each fragment of the response. The sink must dispose the reads. */
   readonly streamed?: readonly RetainedRead<RevisionEvent>[];
 }
 
-/** The changes at the positions `[start, end)`. */
+/** One fragment of a watch response: the changes at the undo log positions `[start, end)`. */
 interface Fragment {
   readonly start: number;
   end: number;
-  /** The log is retained from here, so that the events are read again exactly as they were measured. */
+  /**
+   * The position from which the undo log is retained, so that the events are read again exactly as they were
+   * measured.
+   */
   oldestNeeded?: number;
   readonly size: ReadSize;
 }
@@ -46,7 +58,7 @@ export class EventBatch<Event extends { readonly length: number }> {
   sizeBytes = 0;
   lastRevision = 0;
   readonly #fragments: Fragment[] = [];
-  /** Undefined once the batch is to be streamed. */
+  /** The encoded events so far. Undefined once the batch is to be streamed instead. */
   #events: Event[] | undefined = [];
   #release: (() => void) | undefined;
 
@@ -57,7 +69,7 @@ export class EventBatch<Event extends { readonly length: number }> {
     readonly request: Pick<WatchRequest, "noPut" | "noDelete"> & { readonly fragment?: boolean },
   ) {}
 
-  /** Returns the size of the change's event in bytes. */
+  /** Adds a change to the batch. Returns the size of its event in bytes, or 0 if the watch filters it out. */
   add(change: Change): number {
     const { position, revision } = change;
     this.lastRevision = revision;
@@ -75,14 +87,17 @@ export class EventBatch<Event extends { readonly length: number }> {
     return sizeBytes;
   }
 
-  /** Call before yielding: the cursor has moved on, and no longer keeps these changes. */
+  /**
+   * Keeps the batch's changes readable until `finish` or `discard`. Call it before yielding, because the
+   * cursor has moved on and no longer keeps those changes from being trimmed.
+   */
   retain(): void {
     const [first] = this.#fragments;
     this.#release ??= first &&
       this.store.reader.machine.retainHistory(ETCD_DATABASE, this.#oldestNeeded(first));
   }
 
-  /** Undefined if there are no events. */
+  /** Completes the batch and returns its events, or undefined if there are none. */
   finish(): BatchEvents<Event> | undefined {
     this.#release?.();
     if (this.#fragments.length === 0) return undefined;

@@ -44,7 +44,9 @@ export interface RequestOp {
   readonly txn?: TxnRequest;
 }
 
-/** Has the same field as its request. */
+/**
+ * The response to one operation of a transaction. The field that is set is the same as in its `RequestOp`.
+ */
 export interface ResponseOp<Kv = HistoryEntry> {
   readonly range?: RangeResponse<Kv>;
   readonly put?: PutResponse<Kv>;

@@ -26,11 +26,17 @@ import { readKeys, readPage, readRange, ReadSize, RetainedRead, type SliceReader
 import type { PendingRead } from "./transaction.ts";
 import type { Presence } from "../requests/mod.ts";
 
-/** A response holds at most this much until it is sent. */
+/**
+ * The most bytes of entries that a response holds in memory until it is sent. A range that does not fit is
+ * read while the response is being sent.
+ */
 const MAX_INLINE_BYTES = 15 * 1024;
-/** What gRPC's clients accept, less room for the other fields. */
+/**
+ * The maximum size of a response's entries: the 2 GiB that gRPC's clients accept, less room for the other
+ * fields.
+ */
 const MAX_RESPONSE_BYTES = 2 ** 31 - 2 ** 20;
-/** The objects of a copied key. */
+/** The approximate memory overhead of the objects of one copied key. */
 const KEY_BYTES = 200;
 
 type Kind = PendingRead<never>["kind"];
@@ -43,16 +49,22 @@ export interface EntryStreamer<Kv> {
   readonly isClosed: boolean;
   /** The encoded size in bytes. */
   measure(entries: readonly HistoryEntry[], kind: Kind): number;
-  /** Returns what stands for the entries in the response. The streamer must dispose the read. */
+  /**
+   * Returns a placeholder for entries that are read while the response is sent. The streamer must dispose the
+   * read.
+   */
   defer(read: RetainedRead<HistoryEntry>, kind: Kind): Kv;
 }
 
 export interface EtcdOptions<Kv> {
   readonly timeoutMs?: number;
   readonly presence?: Presence;
-  /** The caller releases it. */
+  /** Acquired before a large result is held in memory. The caller releases it. */
   readonly permit?: ResponsePermit;
-  /** Without one, the response is built in memory. */
+  /**
+   * Sends large results without holding them in memory. Without a streamer, the whole response is built in
+   * memory.
+   */
   readonly streamer?: EntryStreamer<Kv>;
 }
 
@@ -70,7 +82,11 @@ export class ResponseReader<Kv> {
     this.#options = options;
   }
 
-  /** @param position that of a transaction's operation, or else 0 */
+  /**
+   * Reads a range for the response.
+   *
+   * @param position the undo log position of a transaction's operation, or 0 outside a transaction
+   */
   async read(kind: Kind, request: RangeRequest, position: number): Promise<RangeResponse<Kv>> {
     const isByKey = (request.sortTarget ?? "key") === "key";
     const read = toHistoryRead(ETCD_DATABASE, isByKey ? request : toUnsorted(request), position);
@@ -115,7 +131,10 @@ export class ResponseReader<Kv> {
     };
   }
 
-  /** A sort needs all its keys in memory, so it needs a permit, and holds nothing while it waits for that. */
+  /**
+   * Reads a range that is sorted by something other than the key. Sorting needs all keys in memory, so this
+   * first acquires the response's permit, and holds no entries while it waits.
+   */
   async #readSorted(request: RangeRequest, first: RangeRead, revision: number): Promise<RangeResponse<Kv>> {
     await this.#options.permit?.acquire();
     const scan = first.repeat({ select: request.sortTarget === "value" ? "entries" : "keys" });
@@ -186,7 +205,10 @@ export function copyEntries(entries: readonly HistoryEntry[]): HistoryEntry[] {
   return entries.map((entry) => ({ ...entry, key: entry.key.slice(), value: entry.value.slice() }));
 }
 
-/** The read whose result `sortRange` needs. The store filters and counts, but orders only by key. */
+/**
+ * Converts a sorted range request into the read that supplies `sortRange` with its input. The store filters
+ * and counts, but orders only by key.
+ */
 function toUnsorted(request: RangeRequest): RangeRequest {
   const limit = Math.min(countKeysToSort(request), MAX_SORTED_KEYS);
   return {
@@ -197,7 +219,10 @@ function toUnsorted(request: RangeRequest): RangeRequest {
   };
 }
 
-/** Given a target but no order or filter, etcd sorts only the first `limit + 1` keys. */
+/**
+ * The number of keys that must be read and sorted; Infinity for the whole range. Given a sort target but no
+ * order or filter, etcd sorts only the first `limit + 1` keys.
+ */
 function countKeysToSort(request: RangeRequest): number {
   const { sortOrder = "none", limit = 0 } = request;
   const hasFilter = request.minModRevision || request.maxModRevision || request.minCreateRevision ||
@@ -205,7 +230,7 @@ function countKeysToSort(request: RangeRequest): number {
   return sortOrder === "none" && limit > 0 && !hasFilter ? limit + 1 : Infinity;
 }
 
-/** Ties stay in key order. */
+/** Sorts a range's entries by the request's sort target, and applies its limit. Ties stay in key order. */
 function sortRange(request: RangeRequest, response: RangeResponse): RangeResponse {
   const { sortTarget = "key", sortOrder, keysOnly } = request;
   if (sortTarget === "key") return response;

@@ -11,18 +11,27 @@ import type { StoreService } from "../store_service.ts";
 
 const SLICE_ITEMS = 512;
 const SLICE_BYTES = 128 * 1024;
-/** More than the encoding adds to an entry. */
+/** An upper bound for the bytes that encoding adds to an entry's key and value. */
 const ENTRY_BYTES = 80;
-/** The objects of a read. A transaction's response can have hundreds. */
+/**
+ * The approximate memory of the objects of one `RetainedRead`. A transaction's response can have hundreds of
+ * reads.
+ */
 const READ_BYTES = 1_536;
 
-/** Does about a millisecond of work. Returns views of the store, possibly none, or undefined at the end. */
+/**
+ * Reads the next slice of items, which is about a millisecond of work. Returns undefined at the end. A slice
+ * may be empty, and its bytes are views of the store.
+ */
 export type SliceReader<Item> = (history: History) => readonly Item[] | undefined;
 
-/** The result of a sizing pass, in the caller's encoding. */
+/** The encoded size of a read, as measured by a first pass before the response is sent. */
 export class ReadSize {
   totalBytes = 0;
-  /** The largest slice or event. */
+  /**
+   * The encoded size of the largest piece: a slice of a range read's entries, or one event of a watch
+   * response.
+   */
   largestBytes = 0;
   /** Memory that the read holds besides its current slice. */
   heldBytes = READ_BYTES;
@@ -33,7 +42,10 @@ export class ReadSize {
   }
 }
 
-/** Must be disposed. */
+/**
+ * A read of etcd's history that proceeds in slices, and keeps the changes that it needs available on this
+ * node. It must be disposed.
+ */
 export class RetainedRead<Item> implements Disposable {
   readonly size: ReadSize;
   readonly #store: StoreService;
@@ -51,7 +63,8 @@ export class RetainedRead<Item> implements Disposable {
   }
 
   /**
-   * Converts the next items in the step that reads them. Resolves to undefined at the end. Fails like `take`.
+   * Reads the next non-empty slice and passes it to `convert` in the same scheduler step, while its bytes are
+   * valid. Resolves to the converted slice, or to undefined at the end. Fails like `take`.
    */
   async next<Result extends object>(
     convert: (items: readonly Item[]) => Result,
@@ -93,7 +106,10 @@ export function readPage(scan: RangeRead, history: History | undefined): ReturnT
   return page;
 }
 
-/** The keys must exist at `position`. */
+/**
+ * Creates a reader of the entries that these keys had at `position` in the undo log. The keys must exist at
+ * that position.
+ */
 export function readKeys(
   keys: readonly Uint8Array[],
   position: number,
@@ -105,7 +121,10 @@ export function readKeys(
   });
 }
 
-/** Calls `read` for the numbers in `[at, end)`, and skips those without an item. */
+/**
+ * Creates a slice reader that calls `read` for the numbers in `[at, end)`, and skips those for which it
+ * returns undefined.
+ */
 export function readEach<Item>(
   at: number,
   end: number,

@@ -49,12 +49,15 @@ import { type EntryEncoder, type EtcdOptions, ResponseReader } from "./response_
 import { FlatTransaction, ResponseBuilder } from "./transaction.ts";
 
 const database = ETCD_DATABASE;
-/** etcd's minimum with its default election timeout. */
+/** Shorter lease TTLs are raised to this, which is etcd's minimum with its default election timeout. */
 const MIN_TTL_SECONDS = 2;
 const LEASES_PER_SLICE = 1_024;
 
 export class EtcdService<Kv> {
-  /** For the requests that the client library has too. */
+  /**
+   * A client for the history requests that drafty's client library has too, such as reading the current
+   * revision.
+   */
   readonly history: HistoryClient;
   readonly #store: StoreService;
   readonly #encode: EntryEncoder<Kv>;
@@ -65,7 +68,10 @@ export class EtcdService<Kv> {
     this.#encode = encode;
   }
 
-  /** Never waits, so that a node that lags or rejoins can still report its status. */
+  /**
+   * The current revision on this node. Reading it never waits, so that a node that lags or rejoins can still
+   * report its status.
+   */
   get localRevision(): number {
     this.#store.authorize("historyStatus", { database });
     return this.#store.machine.etcdRevision;
@@ -101,8 +107,8 @@ export class EtcdService<Kv> {
   }
 
   /**
-   * If the keys in a write's response cannot be read, it throws an `OutcomeUnknownError` with the reason
-   * "responseLost".
+   * Runs a transaction. If its writes were applied but the keys for its response cannot be read, it throws an
+   * `OutcomeUnknownError` with the reason "responseLost".
    */
   async txn(request: TxnRequest, options: EtcdOptions<Kv> = {}): Promise<TxnResponse<Kv>> {
     const { comparisons, operations, hasWrites, needsQuorum } = new FlatTransaction(request);
@@ -169,7 +175,7 @@ export class EtcdService<Kv> {
     return this.#changeLease("revoke", id, 0, options);
   }
 
-  /** The TTL is 0 if the lease does not exist. */
+  /** Renews a lease. The response's TTL is 0 if the lease does not exist. */
   async keepAlive(id: bigint, options?: WriteOptions): Promise<LeaseResponse> {
     try {
       return await this.#changeLease("renew", id, 0, options);
@@ -180,7 +186,7 @@ export class EtcdService<Kv> {
   }
 
   /**
-   * The TTL is -1 if the lease does not exist.
+   * Reads a lease's remaining and granted TTL. The remaining TTL is -1 if the lease does not exist.
    *
    * @param keys whether to list the attached keys. A scoped identity must pass ranges that it may read
    * instead of true.
@@ -210,7 +216,7 @@ export class EtcdService<Kv> {
     };
   }
 
-  /** Sorted by expiry. Needs access to the whole database. */
+  /** Lists the ids of etcd's leases, sorted by expiry. The caller needs access to the whole database. */
   async leases(options?: CallOptions): Promise<{ revision: number; ids: bigint[] }> {
     // Sort with a heap, because unlike `Array.sort` it can work in short steps that do not block the event
     // loop.
@@ -232,8 +238,9 @@ export class EtcdService<Kv> {
   }
 
   /**
-   * Runs `encode` on the current revision, one step per slice, and passes its output to `write`. Needs access
-   * to the whole database. Exports on a node take turns, because each needs memory for every key.
+   * Exports the `etcd` database at its current revision. Each scheduler slice takes one chunk from `encode`
+   * and passes it to `write`. The caller needs access to the whole database. Exports on a node take turns,
+   * because each needs memory for every key.
    *
    * @param onLocal called if there is no quorum, so that the revision is only the latest that this node has
    */
@@ -282,15 +289,19 @@ export class EtcdService<Kv> {
   }
 
   /**
-   * A command's `writable` field. To keep the log small, it is empty if all the leases are known to have
-   * owners.
+   * The key ranges that the caller may write, for a command's `writable` field, which authorizes the use of
+   * leases without an owner. To keep the log small, the list is empty if all the leases in `uses` are known
+   * to have owners.
    */
   #claimRanges(uses: readonly { readonly lease: bigint }[]): KeyRange[] {
     const isNeeded = uses.some(({ lease }) => lease !== 0n && !this.#store.machine.hasLeaseOwner(lease));
     return isNeeded ? listCoveredRanges(this.#store.identity, database).slice(0, MAX_WATCHED) : [];
   }
 
-  /** Decodes a page at a time. Resolves to the revision. */
+  /**
+   * Calls `visit` for each report on the lease `alias`, or on all of etcd's leases if that is 0, decoding a
+   * page at a time. Resolves to the database's revision.
+   */
   async #visitLeases(
     alias: bigint,
     ranges: readonly KeyRange[],

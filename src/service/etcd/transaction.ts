@@ -39,15 +39,22 @@ const NO_RANGE: KeyRange = { from: EMPTY, before: EMPTY };
 export class FlatTransaction {
   readonly comparisons: Comparison[] = [];
   readonly operations: Operation[] = [];
-  /** An upper bound for its encoded size. */
+  /** An upper bound for the transaction's encoded size. */
   #sizeBytes = STEP_BYTES;
   hasWrites = false;
-  /** Whether it has reads that must be linearizable. */
+  /**
+   * Whether any operation is not a serializable range read. If so, a transaction without writes needs a
+   * linearizable read.
+   */
   needsQuorum = false;
   #valueBytes = 0;
   #nestedCount = 0;
 
-  /** @throws RejectedError */
+  /**
+   * Validates an etcd transaction and flattens it into lists of comparisons and operations.
+   *
+   * @throws RejectedError
+   */
   constructor(request: TxnRequest) {
     this.#addTransaction(request, 0, MAX_BRANCH_OPERATIONS);
     for (const branch of [request.success, request.failure]) {
@@ -117,8 +124,9 @@ export class FlatTransaction {
 }
 
 /**
- * Rejects a branch that may write a key twice. It lets the same cases through as etcd: an unbounded delete
- * overlaps nothing, and a nested delete does not overlap the puts of earlier nested transactions.
+ * Collects the keys that a branch puts and the ranges that it deletes, and throws if the branch may write a
+ * key twice. It lets the same cases through as etcd: an unbounded delete overlaps nothing, and a nested
+ * delete does not overlap the puts of earlier nested transactions.
  */
 function collectWrites(
   branch: readonly RequestOp[] = [],
@@ -149,8 +157,8 @@ function collectWrites(
 }
 
 /**
- * Strings are compared natively. Comparing hundreds of long keys pairwise as bytes would block the event
- * loop.
+ * Converts a key to a string with one character per byte, because strings are compared natively. Comparing
+ * hundreds of long keys pairwise as bytes would block the event loop.
  */
 function toText(key: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, null, key.subarray(0, MAX_KEY_BYTES + 1));
@@ -165,13 +173,17 @@ export interface PendingRead<Kv> {
 }
 
 /**
- * Follows the branches that the store took. `response` is complete once every one of `reads` has been filled.
+ * Builds etcd's response to a transaction from the store's result, following the branches that the store
+ * took. `response` is complete once every one of `reads` has been filled.
  */
 export class ResponseBuilder<Kv> {
   readonly reads: PendingRead<Kv>[] = [];
   readonly response: TxnResponse<Kv>;
   readonly #result: HistoryResult;
-  /** The responses that precede the first change. They report the old revision. */
+  /**
+   * The responses to the operations that precede the transaction's first change. They report the revision
+   * from before the transaction.
+   */
   readonly #early: { revision: number }[] = [];
   #outcomeIndex = 0;
   #changeCount = 0;

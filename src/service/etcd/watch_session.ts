@@ -17,11 +17,14 @@ import { Watch, WatchSet } from "../../runtime/mod.ts";
 import type { StoreService } from "../store_service.ts";
 import { type BatchEvents, EventBatch, type EventSink } from "./event_batch.ts";
 
-/** The id in a response that is not for one watch. */
+/** The watch id in a response that does not belong to a single watch. */
 const NO_WATCH = -1n;
-/** A response ends with the revision that reaches this size. */
+/** The target size of a watch response. A response ends with the revision that brings it to this size. */
 const RESPONSE_BYTES = 32 * 1024;
-/** Each is less than a millisecond of work. */
+/**
+ * The most changes that a watch reads in one scheduler slice. Like the other per-slice limits, it is less
+ * than a millisecond of work.
+ */
 const SLICE_EVENTS = 128;
 const SLICE_BYTES = 256 * 1024;
 const SLICE_WATCHES = 128;
@@ -41,8 +44,8 @@ export interface WatchSink<Event extends { readonly length: number }> extends Ev
   /** Asks for a call to `take`. It may run during an apply, so it must only schedule. */
   readonly wake: () => void;
   /**
-   * Accounts for unsent events, or for watches. Returns false, and charges nothing, if an increase does not
-   * fit.
+   * Changes the memory charged for unsent events (`eventBytes`) or for the watches themselves (`watchBytes`).
+   * Returns false, and charges nothing, if an increase does not fit.
    */
   tryCharge(eventBytes: number, watchBytes?: number): boolean;
   /** Whether memory is so low that a response should end with its current revision. */
@@ -50,15 +53,15 @@ export interface WatchSink<Event extends { readonly length: number }> extends Ev
 }
 
 interface CreateRequest extends WatchRequest {
-  /** 0 picks an unused one. */
+  /** The id that the client has chosen for the watch. If it is 0 or omitted, an unused id is picked. */
   readonly watchId?: bigint;
   readonly progressNotify?: boolean;
   readonly fragment?: boolean;
 }
 
 /**
- * Make one request at a time: clients match responses by order. A request resolves once its response has been
- * taken.
+ * The watches of one etcd watch stream. Make one request at a time, because clients match responses by order.
+ * A request's promise resolves once `take` has returned its response.
  */
 export class WatchSession<Event extends { readonly length: number }> {
   readonly store: StoreService;
@@ -66,7 +69,10 @@ export class WatchSession<Event extends { readonly length: number }> {
   readonly set: WatchSet<bigint, WatchMessage<Event>, EtcdWatch<Event>>;
   /** The watches whose next event must follow the pending progress response. */
   readonly held = new Set<EtcdWatch<Event>>();
-  /** The watches that may start in the future, so that a progress request need not visit all. */
+  /**
+   * The watches whose start revision may still be in the future. They are tracked so that a progress request
+   * need not visit all watches.
+   */
   readonly unstarted = new Set<EtcdWatch<Event>>();
   #reply: { message: WatchMessage<Event>; isBarrier: boolean; onTaken: () => void } | undefined;
   #nextId = 0n;
@@ -83,7 +89,11 @@ export class WatchSession<Event extends { readonly length: number }> {
     return this.#reply?.message.revision ?? this.#revision;
   }
 
-  /** @throws ClientError in which case the caller may `reject` the watch */
+  /**
+   * Creates a watch and queues its "created" response.
+   *
+   * @throws ClientError in which case the caller may `reject` the watch
+   */
   async create(request: CreateRequest): Promise<void> {
     const { reader } = this.store;
     if (request.watchId && this.set.watches.has(request.watchId)) {
@@ -131,8 +141,8 @@ export class WatchSession<Event extends { readonly length: number }> {
   }
 
   /**
-   * Clients resume every watch from the response's revision, so it must match exactly what they have
-   * received.
+   * Queues a progress response for the whole stream. Clients resume every watch from the response's revision,
+   * so that revision must match exactly the events that they have received.
    */
   async requestProgress(): Promise<void> {
     this.store.authorize("historyStatus", { database: ETCD_DATABASE });
@@ -146,7 +156,10 @@ export class WatchSession<Event extends { readonly length: number }> {
     });
   }
 
-  /** See `WatchSet.take`. */
+  /**
+   * Returns the stream's next response. "paused" asks for another call; after undefined, the sink's `wake`
+   * will be called. See `WatchSet.take`.
+   */
   take(): WatchMessage<Event> | "paused" | undefined {
     const reply = this.#reply;
     if (reply === undefined || (reply.isBarrier && this.set.hasReady)) return this.set.take();
@@ -163,7 +176,7 @@ export class WatchSession<Event extends { readonly length: number }> {
     this.#reply?.onTaken();
   }
 
-  /** A stream can have hundreds of thousands of watches. */
+  /** Removes all watches, in scheduler slices, because a stream can have hundreds of thousands. */
   async #removeAll(): Promise<void> {
     const ids = this.set.watches.keys();
     const removeSome = () => ids.take(SLICE_WATCHES).forEach((id) => this.set.remove(id));
@@ -183,7 +196,10 @@ export class WatchSession<Event extends { readonly length: number }> {
 }
 
 class EtcdWatch<Event extends { readonly length: number }> extends Watch<WatchMessage<Event>> {
-  /** Without the keys, which would retain the whole message. */
+  /**
+   * The options of the request that created the watch. The keys are left out, because they would keep the
+   * whole request message in memory.
+   */
   readonly #request: Omit<CreateRequest, "key">;
   /** The unfinished response. */
   #batch: EventBatch<Event> | undefined;

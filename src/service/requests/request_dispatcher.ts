@@ -20,21 +20,29 @@ import type { ClientAudit } from "./client_audit.ts";
 export interface ServiceBackend {
   readonly store: Pick<ReplicatedState, "machine" | "slicer" | "lastApplied" | "versionAt">;
   readonly scheduler: Scheduler;
-  /** As of the last flush. */
+  /** The node's Raft state as of the replica's last flush. */
   readonly view: Pick<
     RaftView,
     "role" | "leader" | "currentTerm" | "hasLostLeader" | "isCutOff" | "isStateComplete"
   >;
-  /** See `Replica.cannotServe`. */
+  /**
+   * Whether this node rejects reads and watches, so that clients use another node. See `Replica.cannotServe`.
+   */
   readonly cannotServe: boolean;
-  /** If so, `store` must not be read: it may have diverged, or failed in the middle of a command. */
+  /**
+   * Whether the node has stopped. If so, `store` must not be read: it may have diverged, or failed in the
+   * middle of a command.
+   */
   readonly isStopped: boolean;
-  /** For metrics. */
+  /** The number of open watches that the service holds, for metrics. Watches update it themselves. */
   watchCount: number;
   onFlush: () => void;
   /** Checks and counts a request that the caller will serve from `store`. Returns the rejection, if any. */
   authorize(identity: Identity, request: ClientRequest): ErrorResponse | undefined;
-  /** Logs such a request if it requires the admin role. Separate, because it needs the request's bytes. */
+  /**
+   * Writes an audit record if a request that the caller serves from `store` requires the admin role. This is
+   * separate from `authorize`, because it needs the request's encoded bytes.
+   */
   audit(identity: Identity, request: ClientRequest): void;
   /** Authorizes a write and retries it at the leader, whichever node that is, until it has an outcome. */
   write(
@@ -47,14 +55,24 @@ export interface ServiceBackend {
    * Records a successful request of this node's own callers in the metrics. Each API records its failures.
    */
   recordLatency(kind: "read" | "write", durationMs: number): void;
-  /** See `Replica.readIndex`. */
+  /**
+   * Calls `onDone` once the local state has every write that was committed before this call, or with the
+   * reason for a failure. Returns a function that says whether later reads can still share this read index.
+   * See `Replica.readIndex`.
+   */
   readIndex(onDone: (failure: string | undefined) => void): () => boolean;
-  /** Returns undefined if the node has stopped. */
+  /**
+   * Authorizes and opens a watch. Returns its stream or an error response, or undefined if the node has
+   * stopped.
+   */
   subscribe(
     identity: Identity,
     request: ClientRequestOf<"SubscribeRequest">,
   ): ClientResponse | WatchStream | undefined;
-  /** See `Replica.countObservers`. */
+  /**
+   * Adds or removes an observer of the state, such as a watch. While there is any, a follower learns of each
+   * commit without waiting for a heartbeat. See `Replica.countObservers`.
+   */
   countObservers(delta: 1 | -1): void;
 }
 
@@ -169,7 +187,11 @@ export class RequestDispatcher implements ServiceBackend {
     return result;
   }
 
-  /** A write from this node's callers and one that a follower forwarded count against the same share. */
+  /**
+   * Submits a write to this node's replica, and charges its memory to its principal's share of the request
+   * pool. A write from this node's own callers and one that a follower forwarded count against the same
+   * share.
+   */
   readonly #propose: WriteRouterHost["propose"] = (principal, write, origin, respond) => {
     const { requestMemory } = this.#options;
     const bytes = estimateRequestBytes(write);

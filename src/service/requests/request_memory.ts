@@ -14,8 +14,8 @@ import type { Capacity, Share, ThrottledLog } from "../../runtime/mod.ts";
 /** Estimated memory per request, excluding its key and value. */
 const REQUEST_OVERHEAD_BYTES = 256;
 /**
- * Each connection may have one such request even if the request pool is full. The connection limit bounds
- * them.
+ * The size up to which a request counts as small. Each connection may have one small request even if the
+ * request pool is full. The connection limit bounds their total.
  */
 export const SMALL_REQUEST_BYTES = 4 * 1024;
 
@@ -27,14 +27,18 @@ export class RequestMemory {
   }
 
   /**
-   * The request pool can be overdrawn: each connection finishes the request it is reading, and each new
-   * connection reads one. If it is far overdrawn, large requests are rejected.
+   * Returns a "busy" response for a large request if its share of the request pool is far overdrawn, or else
+   * undefined. The pool can be overdrawn because each connection finishes the request that it is reading, and
+   * each new connection reads one.
    */
   checkOverdraft(memory: Share, bytes: number): ClientResponse | undefined {
     return bytes > SMALL_REQUEST_BYTES && memory.isOverdrawn ? busy(this.logLimit(memory)) : undefined;
   }
 
-  /** Returns the message for the client. */
+  /**
+   * Logs a throttled warning that a request was rejected at a share's memory limit. Returns the message for
+   * the client.
+   */
   logLimit(share: Share): string {
     const message = share.describeLimit();
     this.#warnings.warn("client overloaded", `client port: request rejected: ${message}`);
