@@ -46,7 +46,7 @@ export type MissingPermission =
   | { readonly kind: "role"; readonly needed: Role }
   | { readonly kind: "scope" };
 
-/** Every request that requires `admin` is recorded in the audit log. */
+/** Returns the minimum role for a request. The audit log also uses it, to recognize admin actions. */
 export function getRequiredRole(request: ClientRequest, isKeyValueStore: boolean): Role {
   if (isKeyValueStore && request.type === "QueryRequest") return findQueryType(request.query)?.role ?? "read";
   if (isKeyValueStore && request.type === "SubmitRequest") return requiredCommandRole(request.command);

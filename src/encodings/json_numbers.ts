@@ -11,7 +11,10 @@
 import { truncate } from "./excerpts.ts";
 import { formatFieldPath } from "./field_path.ts";
 
-/** A number can only change if it has 16 digits or a three-digit exponent. Most documents have neither. */
+/**
+ * Matches text with a number that parsing might change, which takes at least 16 digits or a three-digit
+ * exponent. Most documents have neither.
+ */
 const LARGE_NUMBER = /\d{16}|\d[eE]\+?\d{3}/;
 
 /** The position in one enclosing array or object. */
@@ -22,8 +25,8 @@ interface Level {
 }
 
 /**
- * Describes the first integer that would get other digits, or number that would overflow. The caller adds the
- * fix.
+ * Describes the first number that `JSON.parse` would change: an integer that would get other digits, or a
+ * number that would overflow. Returns undefined if there is none. The caller appends advice on how to fix it.
  *
  * @param json valid JSON
  * @returns for example "the number 9007199254740993 at users[0].id would become 9007199254740992"

@@ -32,8 +32,9 @@ export function listMinutes(
 }
 
 /**
- * A clock that is slightly behind stays in the last minute. One that was set back by over an hour is
- * followed.
+ * Returns the minute, counted from the Unix epoch, in which to record activity at `wallMs`. If the clock is
+ * less than an hour behind `lastMinute`, the result stays `lastMinute`. If it was set back further, the
+ * result follows the clock.
  */
 function findCurrentMinute({ lastMinute }: QueueActivity, wallMs: number): number {
   const minute = Math.floor(wallMs / MINUTE_MS);

@@ -29,7 +29,10 @@ export function toSerializable(value: unknown, format: "json" | "v8", name: stri
 
 class Copier {
   readonly #isJson: boolean;
-  /** For JSON, which repeats a shared object, it holds only the objects that enclose the current one. */
+  /**
+   * The copy of each object visited so far, for detecting shared and circular references. For JSON, which
+   * repeats a shared object, it holds only the objects that enclose the current one.
+   */
   readonly #copies = new Map<object, unknown>();
   readonly #path: string[] = [];
 
@@ -114,8 +117,9 @@ class Copier {
   }
 
   /**
-   * Goes by type tags, since an object from another realm, such as a test runner's sandbox, fails
-   * `instanceof`.
+   * Returns what to serialize for a built-in type that V8's format supports, such as a Map or a Date, or
+   * undefined for any other object. It uses type tags, since an object from another realm, such as a test
+   * runner's sandbox, fails `instanceof`.
    */
   #copyBuiltIn(object: object): object | undefined {
     const type = getTypeTag(object);
@@ -192,14 +196,16 @@ function hasToJson(object: object): object is { toJSON(field?: string): unknown 
   return "toJSON" in object && typeof object.toJSON === "function";
 }
 
-/** Works without the global `Buffer`, which not every runtime has. */
+/**
+ * Whether an object is a Node.js `Buffer`. Works without the global `Buffer`, which not every runtime has.
+ */
 function isBuffer(object: object): boolean {
   return ArrayBuffer.isView(object) && "isBuffer" in object.constructor;
 }
 
 /**
- * `JSON.rawJSON("1")` looks like a plain object, but a copy would be written as `{"rawJSON":"1"}`. Node 20
- * lacks it.
+ * Whether an object is a result of `JSON.rawJSON`, which Node 20 lacks. `JSON.rawJSON("1")` looks like a
+ * plain object, but a copy would be written as `{"rawJSON":"1"}`.
  */
 function isRawJson(object: object): boolean {
   return (JSON as { isRawJSON?(value: unknown): boolean }).isRawJSON?.(object) ?? false;

@@ -7,7 +7,9 @@
 import { NEWEST_VERSION, OLDEST_VERSION, TAG } from "./v8_tags.ts";
 
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
-/** Keeps `String.fromCharCode` calls below the engine's argument limit. */
+/**
+ * The most characters that one `String.fromCharCode` call decodes, to stay below the engine's argument limit.
+ */
 const DECODE_CHUNK_LENGTH = 4_096;
 const MAX_VARINT_BYTES = 8;
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));

@@ -7,7 +7,10 @@ import { ByteWriter, varintBytes } from "../../packraft/mod.ts";
 import { TAG, WRITTEN_VERSION } from "./v8_tags.ts";
 
 const INITIAL_BUFFER_BYTES = 64;
-/** A larger buffer is not kept for the next value, so that one large value does not pin its memory. */
+/**
+ * The largest buffer that is kept for encoding the next value, so that one large value does not pin its
+ * memory.
+ */
 const MAX_REUSED_BYTES = 16 * 1024;
 const BIGINT_DIGIT_BYTES = 8;
 const scratch = new DataView(new ArrayBuffer(8));
@@ -15,9 +18,9 @@ const scratchBytes = new Uint8Array(scratch.buffer);
 const latin1Scratch = new Uint8Array(1_024);
 
 /**
- * The writer of the last finished output, since growing a new buffer costs as much as encoding a small value.
- * It is taken and not shared, because outputs can overlap: a getter may encode another value, and a sliced
- * encoding pauses.
+ * The writer of the last finished `V8Output`, kept for reuse because growing a new buffer costs as much as
+ * encoding a small value. The next output takes it over rather than sharing it, because outputs can overlap:
+ * a getter may encode another value, and a sliced encoding pauses.
  */
 let spareWriter: ByteWriter | undefined;
 
@@ -32,7 +35,7 @@ export class V8Output {
     this.#writer.varint(WRITTEN_VERSION);
   }
 
-  /** The output must not be used afterwards. */
+  /** Returns the encoded bytes. This object must not be used afterwards. */
   finish(): Uint8Array<ArrayBuffer> {
     if (this.#writer.capacity <= MAX_REUSED_BYTES) spareWriter = this.#writer;
     return this.#writer.finish();

@@ -23,13 +23,25 @@ import {
 import { MAX_V8_DEPTH } from "./v8_writer.ts";
 
 const MAX_PREVIEW_DEPTH = 100;
-/** More than any value needs, unless it refers to the same object several times. */
+/**
+ * The allowance of JSON characters per byte of a V8 value. It is more than any value needs, unless the value
+ * refers to the same object several times.
+ */
 export const JSON_CHARACTERS_PER_BYTE = 8;
-/** What such references may add. Without a limit, 300 bytes could expand to terabytes. */
+/**
+ * The additional JSON characters that are allowed for repeated references to the same object. Without a
+ * limit, 300 bytes could expand to terabytes.
+ */
 const MAX_REPEATED_CHARACTERS = 200_000;
-/** Conversion to decimal takes superlinear time, so larger BigInts are shown by their size. */
+/**
+ * The largest BigInt that a preview shows in decimal. Conversion to decimal takes superlinear time, so larger
+ * ones are shown by their size.
+ */
 const MAX_BIGINT_BYTES = 256;
-/** In a short preview, one byte array must leave space for the fields after it. */
+/**
+ * How many bytes of each byte array a preview shows by default. In a short preview, one array must leave
+ * space for the fields after it.
+ */
 const SHORT_BUFFER_BYTES = 64;
 const BUFFER_BYTES_PER_SLICE = 2 * 1024;
 const MAX_BYTES_PER_CHARACTER = 4;
@@ -100,7 +112,10 @@ export function formatV8AsText(bytes: Uint8Array): string | undefined {
     decodeV8Number(bytes)?.toString();
 }
 
-/** The limit, in characters, for a value that is formatted on its own. */
+/**
+ * The most characters of JSON that a V8 value may expand to, including an allowance for repeated references.
+ * `formatWithValue` omits that allowance by default, to keep a page of many values small.
+ */
 export function maxJsonLength(bytes: Uint8Array): number {
   return JSON_CHARACTERS_PER_BYTE * bytes.length + MAX_REPEATED_CHARACTERS;
 }
@@ -118,7 +133,8 @@ export function decodeV8String(bytes: Uint8Array): string | undefined {
 class LimitError extends Error {}
 
 /**
- * Text in pages of equal length, so that the cost of a range does not depend on how many writes produced it.
+ * The formatted text so far. It is kept in pages of equal length, so that the cost of `slice` does not depend
+ * on how many appends produced the text.
  */
 class Output {
   length = 0;
@@ -145,12 +161,15 @@ class Output {
 }
 
 /**
- * The target of a back-reference: a range of the output, without `end` while incomplete, or a buffer's
- * contents.
+ * The target of a V8 back-reference. For an object, it is the range of the output that shows the object,
+ * without `end` while that is incomplete. For a buffer, it is the contents.
  */
 type Referent = { readonly start: number; end?: number } | Uint8Array;
 
-/** Yields nothing to end a slice, or a nested task that must finish before it continues. */
+/**
+ * A piece of formatting work. It yields undefined where it may be interrupted, or a nested task that must
+ * finish before it continues.
+ */
 type Task = Generator<Task | undefined, void, void>;
 
 class Formatter {
@@ -162,7 +181,7 @@ class Formatter {
   readonly #maxBufferBytes: number;
   /** The space inside brackets and after separators. */
   readonly #space: string;
-  /** Indexed by V8's object id. */
+  /** The targets of back-references, indexed by V8's object id. */
   readonly #referents: Referent[] = [];
   #remaining: number;
   #depth = 0;
@@ -185,7 +204,10 @@ class Formatter {
     this.#space = this.#json ? "" : " ";
   }
 
-  /** Keeps its own stack, because the generators for a deeply nested value would overflow the call stack. */
+  /**
+   * Formats the whole value. It keeps its own stack of tasks, because nested generators for a deeply nested
+   * value would overflow the call stack.
+   */
   *run(): Sliced {
     const stack = [this.value()];
     for (let task = stack.at(-1); task !== undefined; task = stack.at(-1)) {
@@ -197,8 +219,8 @@ class Formatter {
   }
 
   /**
-   * Every value writes at least one character, so the length limit bounds the work, apart from omitted
-   * fields.
+   * Formats the next value of the input. Every value writes at least one character, so the length limit
+   * bounds the work, apart from omitted fields.
    */
   *value(tag = this.#input.tag()): Task {
     if (this.#output.length - this.#sliceStart >= CHARACTERS_PER_SLICE) {
@@ -328,7 +350,10 @@ class Formatter {
     this.#write(separator === "" ? close : this.#space + close);
   }
 
-  /** V8 also uses the sparse format, index-value pairs, for arrays that no longer have holes. */
+  /**
+   * Formats an array in V8's dense or sparse format. V8 also uses the sparse format, index-value pairs, for
+   * arrays that no longer have holes.
+   */
   *#array(dense: boolean): Task {
     const length = this.#input.varint();
     let count = 0;
@@ -349,7 +374,10 @@ class Formatter {
     yield* this.value();
   }
 
-  /** A typed array is serialized as its buffer followed by a view. */
+  /**
+   * Formats an ArrayBuffer or, if a view follows it in the input, that view. A typed array is serialized as
+   * its buffer followed by a view.
+   */
   *#buffer(contents: Uint8Array): Task {
     const input = this.#input;
     if (!input.skipTag(TAG.view)) return yield* this.#bytes("ArrayBuffer", contents);

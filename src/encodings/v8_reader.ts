@@ -44,7 +44,7 @@ const ERROR_NAMES = new Map(Object.entries(ERROR_CLASS_TAGS).map(([name, tag]) =
 
 class V8Reader {
   readonly #input: V8Input;
-  /** Indexed by object id, for resolving back-references. */
+  /** The objects decoded so far, indexed by object id, for resolving back-references. */
   readonly #objects: object[] = [];
 
   constructor(bytes: Uint8Array) {

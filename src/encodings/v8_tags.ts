@@ -6,7 +6,10 @@
 
 export const OLDEST_VERSION = 13;
 export const NEWEST_VERSION = 16;
-/** Node 20 cannot read version 16, which differs only for sizes above 4 GiB. */
+/**
+ * The version of V8's format that drafty writes. Node 20 cannot read version 16, which differs only for sizes
+ * above 4 GiB.
+ */
 export const WRITTEN_VERSION = 15;
 
 const code = (character: string) => character.charCodeAt(0);
@@ -51,7 +54,7 @@ export const TAG = {
   setEnd: code(","),
   buffer: code("B"),
   resizableBuffer: code("~"),
-  /** A view follows its buffer. */
+  /** A typed array or DataView. It directly follows its buffer. */
   view: code("V"),
   error: code("r"),
 } as const;
@@ -78,7 +81,9 @@ export const VIEW_OF_RESIZABLE = 2;
 
 /** The field tags that follow `TAG.error`. */
 export const ERROR_TAG = { message: code("m"), cause: code("c"), stack: code("s"), end: code(".") } as const;
-/** Other error classes are serialized as `Error`. */
+/**
+ * The tags of the error classes that V8's format preserves. Other error classes are serialized as `Error`.
+ */
 export const ERROR_CLASS_TAGS: Readonly<Record<string, number>> = {
   EvalError: code("E"),
   RangeError: code("R"),

@@ -30,7 +30,10 @@ export function encodeV8(value: unknown): Uint8Array<ArrayBuffer> {
 
 const VALUES_PER_SLICE = 2_048;
 
-/** Like {@linkcode encodeV8} for a result of `JSON.parse`, which has no holes, classes or shared objects. */
+/**
+ * Serializes a result of `JSON.parse` like {@linkcode encodeV8}, but interruptibly. It relies on such a value
+ * having no holes, classes or shared objects.
+ */
 export function* encodeJsonAsV8(json: unknown): Sliced<Uint8Array<ArrayBuffer>> {
   const writer = new V8Writer();
   const { output } = writer;
@@ -60,7 +63,10 @@ export function* encodeJsonAsV8(json: unknown): Sliced<Uint8Array<ArrayBuffer>> 
   return output.finish();
 }
 
-/** Classes with internal state that their properties do not expose. */
+/**
+ * The classes that cannot be serialized, because they have internal state that their properties do not
+ * expose.
+ */
 const UNCLONABLE = new Set([
   "Arguments",
   "AsyncGenerator",
@@ -81,12 +87,18 @@ const DENO_HOST_OBJECT = Symbol.for("Deno.core.hostObject");
 
 /** Classes with a dedicated encoding, even if a subclass overrides `Symbol.toStringTag`. */
 const BUILT_IN = [Map, Set, Date, RegExp, Error, ArrayBuffer];
-/** Ensures that stored values can be decoded: the reader uses more stack than the writer. */
+/**
+ * The deepest nesting of a value that may be serialized. The limit ensures that stored values can be decoded:
+ * the reader uses more stack than the writer.
+ */
 export const MAX_V8_DEPTH = 1_000;
 
 class V8Writer {
   readonly output = new V8Output();
-  /** Repeated objects are written as back-references, which also handles cycles. */
+  /**
+   * The id of each object written so far. Repeated objects are written as back-references to their ids, which
+   * also handles cycles.
+   */
   readonly #objectIds = new Map<object, number>();
   #depth = 0;
 
@@ -273,7 +285,7 @@ function copyView(view: ArrayBufferView): ArrayBufferView {
   return new View((buffer as ArrayBuffer).slice(byteOffset, byteOffset + byteLength), 0);
 }
 
-/** Array indexes are serialized as numbers. */
+/** Writes a property name: as a number if it is an array index, and otherwise as a string. */
 function writeName(output: V8Output, name: string): void {
   const index = Number(name);
   if (index >= 0 && index < 2 ** 32 - 1 && Number.isInteger(index) && `${index}` === name) {

@@ -9,7 +9,10 @@ import { connectTo, type Dialer } from "./net/connecting.ts";
 import { HostNames, systemLookup } from "./net/host_names.ts";
 import { after, onBacklog, waitForPoll } from "./timers.ts";
 
-/** `Date.now()` has millisecond resolution, so the offset between the clocks jitters by 1 ms. */
+/**
+ * The largest decrease in the offset between the wall clock and `performance.now()` that counts as jitter
+ * rather than as a backward step. `Date.now()` has millisecond resolution, so the offset jitters by 1 ms.
+ */
 const TOLERANCE_MS = 2;
 
 const SETTLED = Promise.resolve();

@@ -22,8 +22,8 @@ export interface LineLog extends Log {
   level: LogLevel;
   readonly format: LogFormat;
   /**
-   * Stalls are detected with a timer rather than elapsed time, which could just mean that this thread was
-   * busy.
+   * Whether the log is idle, writing, or stalled in a write that its output does not accept. Stalls are
+   * detected with a timer rather than elapsed time, which could just mean that this thread was busy.
    */
   state(): "idle" | "writing" | "stalled";
   /**
@@ -33,8 +33,8 @@ export interface LineLog extends Log {
 }
 
 /**
- * Creates a log that timestamps each line and writes it to `writer`, after its priority if that is systemd's
- * journal.
+ * Creates a log that timestamps each line and writes it to `writer`. If the output is systemd's journal
+ * (`isJournal`), each line starts with its syslog priority.
  */
 export function createLineLog(
   writer: LogWriter = Deno.stderr,

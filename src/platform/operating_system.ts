@@ -16,7 +16,7 @@ export const DEVELOPMENT_ONLY_WARNING: string | undefined = IS_WINDOWS
   ? "runs on Windows, which is for development only: a power cut can lose acknowledged writes; use Linux in production"
   : undefined;
 
-/** Deno derives these from console events. */
+/** The only signals that `onSignal` listens for on Windows, where Deno derives them from console events. */
 const WINDOWS_SIGNALS: readonly Deno.Signal[] = ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGWINCH"];
 
 /** Listens until the result is disposed of. Does nothing if this system lacks the signal. */

@@ -17,6 +17,7 @@ export interface WatchedAccessPolicy {
 }
 
 /**
+ * Loads the access policy from the token file, and keeps it current as the file changes and tokens expire.
  * Authentication is disabled if no token file is configured.
  *
  * @throws {ConfigError} if the file is invalid or accessible to other users
@@ -90,7 +91,10 @@ function findAddedNames(before: readonly Grant[], after: readonly Grant[]): stri
   return after.filter((grant) => !known.has(serializeGrant(grant))).map(({ name }) => name);
 }
 
-/** Imports `node:crypto` lazily to keep CLI startup fast. */
+/**
+ * Returns a function that computes the SHA-256 of a string. It imports `node:crypto` lazily to keep CLI
+ * startup fast.
+ */
 export async function loadSha256(): Promise<(text: string) => Uint8Array> {
   const { createHash } = await import("node:crypto");
   return (text) => new Uint8Array(createHash("sha256").update(text).digest());

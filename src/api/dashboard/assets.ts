@@ -25,7 +25,7 @@ import RING from "./assets/ring.js" with { type: "text" };
 import VALUES from "./assets/values.js" with { type: "text" };
 import WIDGETS from "./assets/widgets.js" with { type: "text" };
 
-/** Keyed by path under `/dashboard/`. */
+/** The contents of the dashboard's files, keyed by path under `/dashboard/`. */
 export const ASSETS = createSite({
   "index.html": HTML,
   "uplot.js": UPLOT,

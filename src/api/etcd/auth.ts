@@ -41,7 +41,10 @@ export const AUTH_METHODS = [
   }),
 ];
 
-/** Only an admin sees the other identities. */
+/**
+ * Lists the distinct names or roles of the identities that the caller may see. An admin sees every identity,
+ * and any other caller only its own.
+ */
 function listVisible({ member, caller: { identity } }: Call, field: "name" | "role"): string[] {
   const visible = identity.role === "admin" ? member.access.grants ?? [] : [identity];
   return [...new Set(visible.map((each) => each[field]))].sort();

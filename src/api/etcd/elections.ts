@@ -12,7 +12,10 @@ import { toKeyValue } from "./kv.ts";
 import { type Call, defineMethod, type Method, type Response, type StreamMethod } from "./method.ts";
 import type { Outgoing } from "./stream.ts";
 
-/** An estimate for the cursor, the signal and the suspended calls, excluding the stream. */
+/**
+ * The estimated memory of one waiting Lock, Campaign or Observe call: its watch cursor, abort signal and
+ * suspended function calls, excluding the stream.
+ */
 const WAITER_BYTES = 8 * 1024;
 
 export const ELECTION_METHODS = [
@@ -99,7 +102,11 @@ export const ELECTION_METHODS = [
   ),
 ];
 
-/** `send` waits for the connection. It resolves to false if `chargedBytes` do not fit in the pool. */
+/**
+ * Defines a method that takes one request and may then wait indefinitely, and so is served as a stream. The
+ * `send` function that `handle` receives waits until the connection has taken the response. It resolves to
+ * false, and sends nothing, if `chargedBytes` do not fit in the response pool.
+ */
 function defineWaitingMethod<Input extends DescMessage, Output extends DescMessage>(
   signature: Omit<StreamMethod<Input, Output>, "serve">,
   handle: (
@@ -140,7 +147,11 @@ function defineWaitingMethod<Input extends DescMessage, Output extends DescMessa
   });
 }
 
-/** In etcd these services are clients of the KV service, and pass on only the text of its errors. */
+/**
+ * Rethrows an error, and changes its gRPC status to Unknown if it reports a missing lease or an empty key. In
+ * etcd, the Lock and Election services are clients of the KV service, and pass on only the text of its
+ * errors.
+ */
 function dropStatus(error: unknown): never {
   throw isRejection(error, "noSuchLease", "emptyKey")
     ? new GrpcError("Unknown", toGrpcError(error).message, "")

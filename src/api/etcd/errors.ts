@@ -24,7 +24,11 @@ const STATUSES = {
 } as const;
 type Status = keyof typeof STATUSES;
 
-/** Keyed by the reason or code of the corresponding drafty error, if there is one. */
+/**
+ * The errors that etcd's clients know: each one's gRPC status, its message and, unless it is "etcdserver",
+ * the message's prefix. They are keyed by the reason or code of the corresponding drafty error, if there is
+ * one.
+ */
 const ETCD_ERRORS = {
   emptyKey: ["InvalidArgument", "key is not provided"],
   keyNotFound: ["InvalidArgument", "key not found"],
@@ -64,7 +68,7 @@ const ETCD_ERRORS = {
 } as const satisfies Record<string, [Status, message: string, source?: string]>;
 type EtcdReason = keyof typeof ETCD_ERRORS;
 
-/** Messages can quote the request. */
+/** Error messages are truncated to this many characters, because they can quote the request. */
 const MAX_MESSAGE_LENGTH = 300;
 
 export class GrpcError extends Error {

@@ -26,7 +26,10 @@ const PREFIX_BYTES = 5;
 const PADDING_FIELD = 15;
 const HEADERS = Object.freeze({ "content-type": "application/grpc" });
 const READ_OPTIONS = { readUnknownFields: false, recursionLimit: MAX_DEPTH };
-/** A message of this size is cheap to decode whatever it contains. */
+/**
+ * A message up to this size is decoded without counting its fields first, because it is cheap to decode
+ * whatever it contains.
+ */
 const UNCHECKED_BYTES = 1_024;
 const TIMEOUT_UNITS_MS: Record<string, number> = {
   H: 3_600_000,
@@ -117,7 +120,10 @@ function formatStatus({ code, message }: GrpcError): Fields {
 const tokens: (number | Uint8Array | Encoded | Deferred)[] = [];
 let tokenCount = 0;
 
-/** Like the other `add` functions, returns the encoded size. */
+/**
+ * Appends the fields of a message to `tokens`, for `writeTokens` to write. Returns their encoded size in
+ * bytes.
+ */
 function addMessage(schema: DescMessage, message: Init): number {
   let sizeBytes = 0;
   for (const field of schema.fields) {

@@ -25,9 +25,12 @@ const HEADERS = {
   "x-accel-buffering": "no",
 };
 const READ_OPTIONS = { ignoreUnknownFields: true, recursionLimit: MAX_DEPTH };
-/** Parsing a bigint takes more than linear time. */
+/**
+ * The most characters of a 64-bit integer in a JSON request. The limit exists because parsing a bigint takes
+ * more than linear time.
+ */
 const MAX_NUMBER_LENGTH = 32;
-/** A typical name and number. */
+/** The estimated size of one JSON field with a typical name and a numeric value. */
 const FIELD_BYTES = 24;
 const FIELDS_BY_NAME = new Map(
   file_etcd_etcd.messages.filter(({ name }) => !name.endsWith("Response")).flatMap(({ fields }) => fields)
@@ -73,7 +76,10 @@ function formatError({ code, message, httpStatus }: GrpcError, isStream = false)
   return `${JSON.stringify(isStream ? { error } : { error: message, code, message })}\n`;
 }
 
-/** Also enforces the limits on fields and nesting. */
+/**
+ * Returns the length of the first JSON message in `bytes`, or undefined if it is incomplete. Throws if the
+ * message exceeds the limits on fields or nesting.
+ */
 function findEnd(bytes: Uint8Array): number | undefined {
   let depth = 0;
   let fieldCount = 0;
@@ -125,7 +131,10 @@ function write(text: string): void {
   if (text !== "") OUTPUT.append(encoder.encode(text));
 }
 
-/** Takes and returns the text that has not been written yet. */
+/**
+ * Appends a message as JSON to `text`, the output that has not been written to `OUTPUT` yet. Returns the text
+ * that is still unwritten afterwards.
+ */
 function appendMessage(text: string, schema: DescMessage, message: Init): string {
   text += "{";
   let separator = "";

@@ -25,13 +25,16 @@ import { defineMethod } from "./method.ts";
 import type { Deferred, Encoded, Init, Protocol } from "./protocol.ts";
 import { StreamedItems } from "./streaming.ts";
 
-/** Indexed by the values of the protobuf enums. */
+/** The names of the sort orders, indexed by the values of the protobuf enum. */
 const SORT_ORDERS = ["none", "ascend", "descend"] as const;
 const SORT_TARGETS = ["key", "writeCount", "createRevision", "modRevision", "value"] as const;
 const COMPARE_TARGETS = ["writeCount", "createRevision", "modRevision", "value", "lease"] as const;
 const OPERATORS = ["equal", "greater", "less", "notEqual"] as const;
 
-/** A decoded operation and its part of the response. It may have as few as 5 bytes on the wire. */
+/**
+ * The estimated memory of one decoded transaction operation and its part of the response. On the wire, an
+ * operation may be as small as 5 bytes.
+ */
 const OPERATION_BYTES = 2_048;
 const COMPARISON_BYTES = 512;
 

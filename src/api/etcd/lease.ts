@@ -100,7 +100,10 @@ export const LEASE_METHODS = [
   }),
 ];
 
-/** It must not hold its turn while it waits for a leader. */
+/**
+ * Waits for a leader, and then for this request's turn to build a large response. The order matters: holding
+ * the turn while waiting for a leader would block the token's other large responses.
+ */
 async function takeTurn({ etcd }: Call, options: CallOptions & { permit: ResponsePermit }): Promise<void> {
   await etcd.readRevision(options);
   await options.permit.acquire();
@@ -124,7 +127,10 @@ function toLeaseResponse({ revision, id, ttlSeconds }: LeaseResponse, member: Lo
   return { header: member.createHeader(revision), ID: id, TTL: ttlSeconds };
 }
 
-/** True stands for all keys. */
+/**
+ * Returns the ranges of etcd keys that an identity may read, or true if the identity has no scope
+ * restrictions.
+ */
 function findReadableRanges({ scopes }: Identity): true | KeyRange[] {
   if (scopes === "everywhere") return true;
   return scopes.filter(({ database }) => database === ETCD_DATABASE)

@@ -11,13 +11,13 @@ import type { Deferred, Encoded, Protocol } from "./protocol.ts";
 import type { MessageStream } from "./stream.ts";
 import type { HttpPresence } from "../../net/http/mod.ts";
 
-/** What a caller's calls over one protocol share. */
+/** The context that method handlers receive. All calls of one caller over one protocol share it. */
 export interface Call {
   readonly caller: HttpCaller;
   readonly protocol: Protocol;
   readonly etcd: EtcdService<Encoded | Deferred>;
   readonly elections: Elections;
-  /** Shared by the watches of this protocol. */
+  /** The cache of encoded watch events, shared by all watches that use this protocol. */
   readonly events: EventCache<Encoded>;
   readonly member: LocalMember;
 }
@@ -31,7 +31,10 @@ export interface Signature<Input = DescMessage, Output = DescMessage> {
   readonly name: string;
   /** The JSON gateway's paths, after `/v3/`. */
   readonly paths: readonly string[];
-  /** Opens it to the `monitor` role. By default it needs `read`, and the service checks the rest. */
+  /**
+   * Set to allow the `monitor` role to call the method. By default the gateway requires `read`, and the
+   * service checks any further permissions.
+   */
   readonly role?: "monitor";
   readonly input: Input;
   readonly output: Output;
@@ -41,9 +44,12 @@ export interface UnaryMethod<
   Input extends DescMessage = DescMessage,
   Output extends DescMessage = DescMessage,
 > extends Signature<Input, Output> {
-  /** Whether it counts as a read, and has no effect if it fails. */
+  /** Whether the method counts as a read, so that a failed call is known to have had no effect. */
   readonly readOnly?: boolean;
-  /** The memory that a request needs, if its encoded size says little about that. */
+  /**
+   * Estimates the memory that a decoded request needs. Defined for methods whose requests can need far more
+   * than their encoded size.
+   */
   estimateBytes?(request: MessageShape<Input>): number;
   handle(
     request: MessageShape<Input>,
@@ -56,11 +62,17 @@ export interface StreamMethod<
   Input extends DescMessage = DescMessage,
   Output extends DescMessage = DescMessage,
 > extends Signature<Input, Output> {
-  /** Set if it has one response, and is a stream only because it waits. */
+  /**
+   * Set if the method has a single response, and is served as a stream only because it may wait for a long
+   * time.
+   */
   readonly isUnary?: boolean;
-  /** Set if it waits for changes to the local state, and so must leave a node that cannot serve. */
+  /**
+   * Set if the method waits for changes to this node's state. Its streams are rejected or ended while the
+   * node cannot serve, so that clients move to another node.
+   */
   readonly isWatch?: boolean;
-  /** A rejection fails the stream. */
+  /** Handles one call. If the returned promise rejects, the stream ends with an error. */
   serve(stream: MessageStream<Input>, call: Call): Promise<void>;
 }
 

@@ -15,11 +15,16 @@ import { GRPC } from "./grpc.ts";
 import { decodeRequest, Deferred, type Init, type Piece, type Protocol } from "./protocol.ts";
 import { runStep } from "../http/limits/slicing.ts";
 
-/** A request has at most two keys. */
+/**
+ * The size limit of one request message on a stream. It can be small, because such a request has at most two
+ * keys.
+ */
 const MAX_REQUEST_BYTES = 16 * 1024;
 /** The approximate size of a response without events. */
 const ENVELOPE_BYTES = 64;
-/** Streamed items up to this size never wait for the response pool. */
+/**
+ * Deferred items whose buffers need at most this much memory are sent without waiting for the response pool.
+ */
 const FREE_BYTES = 1_024;
 
 export interface StreamOptions<Input> {
@@ -29,33 +34,34 @@ export interface StreamOptions<Input> {
   readonly output: DescMessage;
   readonly isUnary?: boolean;
   readonly isWatch?: boolean;
-  /** Charged for its watches and its unread input. */
+  /** The account that is charged for the stream's watches and for its input that has not been decoded yet. */
   readonly account: Account;
   readonly unsent: Output;
   readonly schedule: (take: () => void) => Promise<void>;
-  /** Logs an error if necessary, and converts it. */
+  /** Converts an error to its gRPC form, and logs it if necessary. */
   readonly report: (error: unknown) => GrpcError;
 }
 
 export interface Outgoing {
   readonly responses: readonly Init[];
-  /** Released once they have been sent. */
+  /** The memory that was charged for these responses. It is released once they have been sent. */
   readonly chargedBytes: number;
-  /** Whether they have deferred items. */
+  /** Whether the responses contain `Deferred` items, which are encoded while they are sent. */
   readonly isStreamed?: boolean;
 }
 
 export class MessageStream<Input extends DescMessage> {
   /**
-   * Called while the connection can send. "paused" asks for another call; after undefined, call `wake` for
-   * one.
+   * Supplies the next responses. The method's handler sets this function, and the stream calls it whenever
+   * the connection can send. "paused" means that there is nothing yet but the stream should call again. After
+   * undefined, the stream calls again only once the handler has called `wake`.
    */
   take: () => Outgoing | "paused" | undefined = () => undefined;
   onEnd = () => {};
   readonly report: (error: unknown) => GrpcError;
   readonly #options: StreamOptions<Input>;
   readonly #unsent = new Fifo<Piece>();
-  /** Set while the first unsent piece is being streamed. */
+  /** Whether memory has been reserved in the response pool for the deferred piece that is being sent. */
   #isReserved = false;
   readonly #waiters: (() => void)[] = [];
   readonly #trailers: Record<string, string>;
@@ -110,7 +116,7 @@ export class MessageStream<Input extends DescMessage> {
     };
   }
 
-  /** Ends when the client has finished sending. */
+  /** Yields the client's decoded requests, until the client has finished sending or the stream has ended. */
   async *readRequests(): AsyncGenerator<MessageShape<Input>, void> {
     const { request, protocol, input, account } = this.#options;
     let unread: Uint8Array = new Uint8Array();
@@ -148,7 +154,10 @@ export class MessageStream<Input extends DescMessage> {
     this.#notify();
   };
 
-  /** See `WatchSink.tryCharge`. */
+  /**
+   * Charges memory for unsent events and for watches, or releases it if the amount is negative. Returns false
+   * if an increase does not fit. See `WatchSink.tryCharge`.
+   */
   readonly tryCharge = (eventBytes: number, watchBytes = 0): boolean => {
     const { account, unsent } = this.#options;
     try {
@@ -160,12 +169,18 @@ export class MessageStream<Input extends DescMessage> {
     }
   };
 
-  /** Waits until a condition holds that `take` can bring about, or the stream ends. */
+  /**
+   * Waits until `condition` holds or the stream ends. The condition is checked again after the stream has
+   * called `take`, so it must be one that `take` makes true.
+   */
   async until(condition: () => boolean): Promise<void> {
     while (!this.#isEnded && !condition()) await new Promise<void>((wake) => this.#waiters.push(wake));
   }
 
-  /** The responses that have been taken are still sent. Idempotent. */
+  /**
+   * Ends the stream, with `error` as its status if one is given. Responses that `take` has already returned
+   * are still sent. Idempotent.
+   */
   end(error?: unknown): void {
     if (this.#isEnded) return;
     if (error !== undefined) this.#failure = this.report(error);
@@ -232,8 +247,9 @@ export class MessageStream<Input extends DescMessage> {
   }
 
   /**
-   * A failure truncates the message, so that no client mistakes it for a whole revision. Clients then resume
-   * on a new stream.
+   * Returns the next bytes of a deferred piece, or undefined once the piece is finished or has failed. A
+   * failure ends the stream and truncates the message, so that no client mistakes it for a whole revision.
+   * Clients then resume on a new stream.
    */
   async #readDeferred(items: Deferred): Promise<Uint8Array | undefined> {
     try {

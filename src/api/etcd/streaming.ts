@@ -10,7 +10,10 @@ import type { HttpResponse } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
 import { Deferred, type Init, type Messages, type Piece, type Protocol } from "./protocol.ts";
 
-/** Fits a full slice. Such buffers are reused, because allocating them triggers major garbage collections. */
+/**
+ * The size of a buffer that fits one full slice of encoded items. Such buffers are reused, because allocating
+ * them triggers major garbage collections.
+ */
 const PAGE_BYTES = 256 * 1024;
 const MAX_FREE_PAGES = 16;
 const freePages: Uint8Array<ArrayBuffer>[] = [];
@@ -66,20 +69,23 @@ export class StreamedItems<Item> extends Deferred {
   }
 }
 
-/** The response to a unary call. The caller closes its deferred pieces when the request closes. */
+/**
+ * The response to a unary call whose message has deferred pieces, which are encoded while it is sent. The
+ * code that created those pieces must close them when the request closes.
+ */
 export class StreamedResponse implements HttpResponse {
   readonly status = 200;
   readonly isFinite = true;
   readonly headers: Protocol["headers"];
   readonly trailers: Record<string, string> | undefined;
   readonly body = { [Symbol.asyncIterator]: () => ({ next: () => this.#next() }) };
-  /** The memory to reserve for it, in bytes. */
+  /** The memory to reserve for this response, in bytes. This is not the length of its body. */
   readonly length: number;
   readonly #protocol: Protocol;
   readonly #report: (error: unknown) => GrpcError;
-  /** In reverse order. */
+  /** The pieces that remain to be sent, in reverse order. */
   #pieces: Piece[];
-  /** Of the current deferred piece. */
+  /** How many bytes of the current deferred piece have been sent. */
   #sentBytes = 0;
 
   constructor(protocol: Protocol, { pieces, length }: Messages, report: (error: unknown) => GrpcError) {
@@ -113,8 +119,10 @@ export class StreamedResponse implements HttpResponse {
   }
 
   /**
-   * gRPC's clients ignore the status after a truncated message, and report an internal error. They discard a
-   * complete one if its status is an error. JSON has no trailers, so its response is reset.
+   * Handles a failure to read a deferred piece, of which `missingBytes` are still unsent. Over gRPC, it pads
+   * the message to its declared length and puts the error in the trailers. Clients discard a complete message
+   * whose status is an error, but after a truncated one they ignore the status and report an internal error.
+   * JSON has no trailers, so the error is rethrown and the response is reset.
    */
   #fail(error: unknown, missingBytes: number): undefined {
     const protocol = this.#protocol;

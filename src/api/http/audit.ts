@@ -1,13 +1,16 @@
 /**
- * Audits the HTTP port. The client port also audits the requests that are passed on to it, but only this side
- * knows the caller's address.
+ * Audit logging for the HTTP port. Requests that are passed on to the client port are audited there too, but
+ * only the HTTP port knows the caller's address.
  *
  * @module
  */
 import type { AuditLog } from "../../net/mod.ts";
 import { type AuthRequest, getCredentials, type HttpAuthenticator } from "./authenticator.ts";
 
-/** An `action` must not be taken from the URL, which may contain a key or a misplaced token. */
+/**
+ * Writes the HTTP port's admin actions and its authentication and authorization failures to the audit log. An
+ * `action` argument must not be taken from the URL, which may contain a key or a misplaced token.
+ */
 export class HttpAudit {
   readonly #log: AuditLog;
   readonly #authenticator: HttpAuthenticator;

@@ -19,7 +19,10 @@ const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];
 
 export const ETCD_GRPC_PATH = /^\/(etcdserverpb|v3lockpb|v3electionpb|grpc)\./;
 export const ETCD_JSON_PATH = /^\/v3(beta)?\//;
-/** A port alone means localhost to Go (`etcdctl --endpoints :9101`), and no browser can send it. */
+/**
+ * Matches the authority (Host header) of a request to localhost. A port alone also matches: it means
+ * localhost to Go clients (`etcdctl --endpoints :9101`), and no browser can send it.
+ */
 const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$|^:\d+$/i;
 
 /** The parts of a request needed for authentication. */
@@ -28,7 +31,10 @@ export interface AuthRequest extends Pick<HttpRequest, "headers" | "authority"> 
   readonly connection: Pick<ConnectionHandle, "peerHost" | "certificate">;
 }
 
-/** As on the client port, a token overrides a certificate. */
+/**
+ * Returns a request's token or, if it has none, the name in its client certificate. The client port uses the
+ * same precedence.
+ */
 export function getCredentials({ headers, path, connection: { certificate } }: AuthRequest): Credentials {
   const token = parseBearerToken(headers.get("authorization")) ??
     parseBearerToken(`Bearer ${findBareToken(headers, path ?? "") ?? ""}`);
@@ -38,8 +44,9 @@ export function getCredentials({ headers, path, connection: { certificate } }: A
 }
 
 /**
- * etcd's clients send a token without a scheme. Over gRPC, most put it in the `token` field, and those for
- * Erlang, Rust and .NET in `authorization`. The JSON gateway has only the latter.
+ * Finds a token that was sent without the "Bearer" scheme, as etcd's clients do. Over gRPC, most put it in
+ * the `token` header, and those for Erlang, Rust and .NET in `authorization`. The JSON gateway uses only
+ * `authorization`.
  */
 function findBareToken(headers: AuthRequest["headers"], path: string): string | undefined {
   const authorization = headers.get("authorization");
@@ -76,6 +83,7 @@ export class HttpAuthenticator {
 }
 
 /**
+ * Whether a request comes from a loopback address, not through a proxy, and is addressed to localhost.
  * Checking the authority prevents DNS rebinding. A website that resolves its own name to this host becomes
  * same-origin with the node, but its requests still carry the website's name.
  */
@@ -104,7 +112,10 @@ export function mayBeForged(header: (name: string) => string | undefined): boole
   return header("origin") !== undefined || header("user-agent")?.startsWith("Mozilla/") === true;
 }
 
-/** Prevents timing attacks on the cached token. */
+/**
+ * Compares two strings in a time that does not depend on where they differ, to prevent timing attacks on the
+ * cached token.
+ */
 function constantTimeEqual(given: string, expected: string): boolean {
   let difference = given.length ^ expected.length;
   for (let i = 0; i < expected.length; i++) difference |= given.charCodeAt(i) ^ expected.charCodeAt(i);

@@ -16,7 +16,10 @@ export class ClusterClients {
     readonly getOptions: (credentials: Credentials) => ClientOptions & { readonly platform: ClientPlatform },
   ) {}
 
-  /** For reads. It is closed with the caller's store. */
+  /**
+   * Returns the caller's shared client, for requests that only read. The client is closed when the caller's
+   * store is.
+   */
   get(caller: HttpCaller): RpcClient {
     const { credentials, store: { closed } } = caller;
     closed.throwIfAborted();
@@ -29,7 +32,8 @@ export class ClusterClients {
   }
 
   /**
-   * Makes a change that is not retried for a caller that has gone, by the same rules as a write (`Presence`).
+   * Calls `send` with a dedicated client to change the cluster, for example its membership. Like a write, the
+   * change is not retried once the HTTP caller has disconnected (see `Presence`).
    */
   async change<Result>(
     { credentials, store }: HttpCaller,

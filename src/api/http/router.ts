@@ -89,7 +89,10 @@ export class HttpRouter implements HttpService {
     return textResponse(405, `method not allowed; ${path} accepts ${allow}`, { allow });
   }
 
-  /** Synchronous if the handler is, so that its response is charged before the next request is started. */
+  /**
+   * Checks the caller's role, runs the route's handler and audits the response. It returns synchronously if
+   * the handler does, so that the response's memory is charged before the next request starts.
+   */
   #handleRoute(route: Route, request: HttpRequest): HttpResponse | Promise<HttpResponse> {
     const action = `${route.method} ${route.path}`;
     const rejection = this.#guard.check(request, route.role);

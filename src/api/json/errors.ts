@@ -9,9 +9,15 @@ import { UsageError } from "../../formats/mod.ts";
 import { HttpError, toHttpError } from "../../net/http/mod.ts";
 import { jsonReply, type Reply } from "./operation.ts";
 
-/** KV Connect reports these as 409, because its clients retry every 5xx response. */
+/**
+ * The HTTP statuses of the error codes that mean that a request may have taken effect. KV Connect reports
+ * these codes as 409 instead, because its clients retry every 5xx response.
+ */
 const UNKNOWN_OUTCOME_STATUSES: Readonly<Record<string, number>> = { outcomeUnknown: 504, internal: 500 };
-/** Messages can quote the request, and small responses are not charged to a memory pool. */
+/**
+ * Error messages are truncated to this many characters. They can quote the request, and must stay small
+ * because error responses do not wait for memory.
+ */
 const MAX_MESSAGE_LENGTH = 1_000;
 
 export function errorReply(error: unknown, details: object = {}): Reply {

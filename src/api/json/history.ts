@@ -34,7 +34,10 @@ export function streamRange(request: ApiRequest, range: Range, signal?: AbortSig
     : streamHistory(request, "readHistory", toPastRead(database, range, at), signal);
 }
 
-/** Like `streamRange`, for a range that is known to be small. */
+/**
+ * Reads a range in one call, as of the request's `at` or else as it is now. Use `streamRange` unless the
+ * range is known to be small.
+ */
 export async function readRange(request: ApiRequest, range: Range, call?: CallOptions) {
   const { database, at, caller: { store } } = request;
   const options = { ...call, ...request.readOptions };

@@ -28,22 +28,27 @@ import { type HttpCaller, requireRole } from "../http/gateway/callers.ts";
 import { mayBeForged } from "../http/authenticator.ts";
 import { WATCH_OPERATIONS } from "./watch.ts";
 
-/** Any writer can store HTML or a script, and the dashboard keeps its token on this origin. */
+/**
+ * Headers for every response, which keep browsers from caching it or running it as a page. Any writer can
+ * store HTML or a script in a value, and the dashboard keeps its token on this origin.
+ */
 const HEADERS = {
   "cache-control": "no-store",
   "x-content-type-options": "nosniff",
   "content-security-policy": "default-src 'none'; frame-ancestors 'none'",
   "cross-origin-resource-policy": "same-origin",
 };
-/** The second header stops nginx from buffering events. */
+/** The headers of a server-sent event stream. `x-accel-buffering` stops nginx from buffering the events. */
 const EVENT_HEADERS = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
-/** What a watch or long poll holds beyond a stream of the other APIs. */
+/**
+ * The estimated memory that a JSON API watch or long poll holds in addition to what every stream is charged.
+ */
 const STREAM_STATE_BYTES = 1_280;
 const INDEX_PATHS = ["/", "/v1", "/v1/"];
 
 export interface JsonApiOptions extends ClusterOptions {
   readonly resources: GatewayResources;
-  /** False for custom state machines. */
+  /** Whether the node runs the key-value store. False for custom state machines. */
   readonly hasDatabases: boolean;
   readonly audit: HttpAudit;
   readonly metrics: DatabaseMetrics;
@@ -135,7 +140,10 @@ export class JsonApi implements Gateway {
     this.#watchers.close();
   }
 
-  /** A long poll is returned unfinished, so that it leaves the request pool while it waits. */
+  /**
+   * Runs an operation and returns its response. For a long poll, it returns the pending response as `polling`
+   * without awaiting it, so that the request releases its memory in the request pool while it waits.
+   */
   async #run(
     operation: Operation,
     request: ApiRequest,
@@ -172,7 +180,10 @@ function toResponse(response: HttpResponse): HttpResponse {
 
 type Header = RequestParts["header"];
 
-/** A write that ignored one of these would be less safe than its sender assumes. */
+/**
+ * The headers that make a write conditional or idempotent. A write operation rejects those that it does not
+ * support, because ignoring one would make the write less safe than its sender assumes.
+ */
 const SAFETY_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"] as const;
 
 function findOperation(operations: readonly Operation[], method: string, path: string) {

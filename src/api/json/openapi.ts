@@ -51,7 +51,10 @@ function describeContent(content: Content) {
   return { content: Object.fromEntries(Object.entries(content).map(([type, schema]) => [type, { schema }])) };
 }
 
-/** Served without authentication, so it contains nothing about the cluster. */
+/**
+ * Formats the JSON index of the API's operations. It is served without authentication, so it contains nothing
+ * about the cluster.
+ */
 export function formatIndex(operations: readonly Operation[]): string {
   const index = {
     name: "drafty",

@@ -10,7 +10,10 @@ import type { PARAMETERS, RESPONSE_HEADERS, Schema } from "./schemas.ts";
 export type Operation =
   & Declaration
   & (
-    /** A GET handler acquires `request.output` before it holds much data. */
+    /**
+     * An ordinary operation with one reply. A GET handler must acquire `request.output` before it holds much
+     * data.
+     */
     | { handle(request: ApiRequest): Reply | Promise<Reply> }
     | { open(request: ApiRequest): Promise<EventStream> }
     /** A long poll, which counts as a watch and must stop waiting when `ended` is aborted. */
@@ -20,7 +23,7 @@ export type Operation =
 interface Declaration {
   readonly id: string;
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** May have one `{parameter}`, which also matches slashes. */
+  /** The path template. It may contain parameters such as `{key}`, which also match slashes. */
   readonly path: string;
   readonly summary: string;
   readonly role: Role;

@@ -9,13 +9,25 @@ import { type AuthRequest, isFromProxy } from "../http/authenticator.ts";
 import type { Clock } from "../../runtime/mod.ts";
 import type { HttpMember } from "../http/members.ts";
 
-/** Deno refreshes ten seconds before expiry, so every two seconds. */
+/**
+ * How long the metadata is valid when failover applies. Deno refreshes metadata ten seconds before it
+ * expires, so it refreshes every two seconds.
+ */
 const METADATA_TTL_MS = 12_000;
-/** Makes the rate of probes independent of the number of clients. */
+/**
+ * How long the choice of a ready peer is cached. The cache makes the rate of readiness probes independent of
+ * the number of clients.
+ */
 const CHOICE_CACHE_MS = 500;
-/** A client whose clock is two seconds ahead would otherwise refresh in a busy loop. */
+/**
+ * A metadata request is delayed by this long if it arrives within this long of the connection's previous one.
+ * A client whose clock is two seconds ahead would otherwise refresh in a busy loop.
+ */
 const MIN_REFRESH_INTERVAL_MS = 500;
-/** `Deno.openKv` fetches the metadata twice, and must not be throttled. */
+/**
+ * How many metadata requests of a new connection are exempt from throttling. `Deno.openKv` fetches the
+ * metadata twice.
+ */
 const EXCHANGES_AT_OPEN = 2;
 
 export interface FailoverOptions {
@@ -31,7 +43,10 @@ type Candidate = Pick<HttpMember, "id" | "httpUrl">;
 
 /** Where a client sends its data requests, and for how long. */
 export interface Assignment {
-  /** Undefined for this node, while no other is ready. */
+  /**
+   * The URL of the node for data requests. Undefined means this node, which is used while no other node is
+   * ready.
+   */
   readonly httpUrl: string | undefined;
   readonly ttlMs: number;
 }
@@ -48,7 +63,10 @@ export class Failover {
     });
   }
 
-  /** Resolves to undefined if failover does not apply to this metadata request. */
+  /**
+   * Chooses the node to which a client is to send its data requests. Resolves to undefined if failover does
+   * not apply to this metadata request.
+   */
   async assign(request: AuthRequest, connection: object): Promise<Assignment | undefined> {
     const { kvFailover, tls } = this.#options.config;
     // No failover while TLS is optional (during a migration): another node may switch to HTTPS at any time,
@@ -59,7 +77,10 @@ export class Failover {
     return { httpUrl: await this.#choosePeer(), ttlMs: METADATA_TTL_MS };
   }
 
-  /** In ring order, so that clients that are spread over all nodes stay spread. */
+  /**
+   * The HTTP URLs of the other members, in order of node id, starting after this node and wrapping around.
+   * Clients that are spread over all nodes thus stay spread.
+   */
   get #peerUrls(): string[] {
     const { node } = this.#options;
     const members = this.#options.getMembers().toSorted((a, b) => a.id - b.id);
@@ -67,7 +88,10 @@ export class Failover {
       .flatMap(({ httpUrl }) => httpUrl ?? []);
   }
 
-  /** A client that reached this node's advertised address can presumably reach the others' too. */
+  /**
+   * Whether a request was sent to this node's advertised address, and not through a proxy. Such a client can
+   * presumably reach the other nodes' advertised addresses too.
+   */
   #isDirect({ headers, authority }: AuthRequest): boolean {
     const own = URL.parse(
       this.#options.getMembers().find(({ id }) => id === this.#options.node)?.httpUrl ?? "",
@@ -87,8 +111,9 @@ export class Failover {
 }
 
 /**
- * npm's client cannot fail over: with a short expiry it needs both nodes for every call, and with a long one
- * it never leaves a dead endpoint. It can run on Deno too, where `fetch` gives it an Accept-Language header.
+ * Whether a request comes from Deno's built-in KV client rather than npm's. npm's client cannot fail over:
+ * with a short metadata expiry it needs both nodes for every call, and with a long one it never leaves a dead
+ * endpoint. It can run on Deno too, where it is recognized by the Accept-Language header that `fetch` adds.
  */
 function isBuiltInClient({ headers }: AuthRequest): boolean {
   return headers.get("user-agent")?.startsWith("Deno/") === true && !headers.has("accept-language");

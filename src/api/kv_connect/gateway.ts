@@ -55,7 +55,10 @@ export class KvConnectGateway implements Gateway {
   readonly #options: KvConnectOptions;
   readonly #resources: GatewayResources;
   readonly #watches = new Watches(() => this.#options.clock.now());
-  /** One-entry cache: consecutive requests usually have the same path. */
+  /**
+   * The path that was parsed last, whose route is cached in `#lastRoute`. Consecutive requests usually have
+   * the same path.
+   */
   #lastPath = "";
   #lastRoute: Route | undefined;
 
@@ -205,7 +208,8 @@ export class KvConnectGateway implements Gateway {
 }
 
 /**
- * Never share tokens between clients: with authentication off, a token may be a secret for another cluster.
+ * Returns the request's own bearer token, for the metadata response to echo. Never give a client another
+ * client's token: with authentication off, a token may be a secret for another cluster.
  */
 function requestToken({ headers }: HttpRequest): string {
   return parseBearerToken(headers.get("authorization")) ?? "";

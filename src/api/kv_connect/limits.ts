@@ -35,7 +35,10 @@ export interface WatchMessage {
   readonly keys: readonly WatchKey[];
 }
 
-/** A range bound may be the immediate successor of a maximum-length key. */
+/**
+ * The size limit of a range bound. It is one more than that of a key, because a bound may be the immediate
+ * successor of a maximum-length key.
+ */
 const MAX_BOUND_BYTES = MAX_USER_KEY_BYTES + 1;
 const MAX_VALUE_BYTES = 65_536;
 const MAX_ENTRIES = 1_000;

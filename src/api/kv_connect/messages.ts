@@ -57,12 +57,14 @@ export const FRAME_LENGTH_BYTES = 4;
 /** Skip fields from newer protocol versions. */
 const READ_OPTIONS = { readUnknownFields: false };
 /**
- * The most fields of a list element, and the most unknown fields of a request. A valid element has at
- * most 23.
+ * The most fields that one element of a request's list may have, such as a mutation, and also the most
+ * unknown fields of a request. A valid element has at most 23.
  */
 const MAX_FIELDS = 64;
 const MAX_FIELD_HEADER_BYTES = 6;
-/** The encoding and the versionstamp of a `KvEntry`, with their headers. */
+/**
+ * The encoded size of a `KvEntry`'s `encoding` and `versionstamp` fields, including their protobuf headers.
+ */
 const ENTRY_METADATA_BYTES = 14;
 
 export function decodeRead(body: Uint8Array): ReadMessage {
@@ -112,14 +114,17 @@ export const READ_OUTPUT_END = encode(SnapshotReadOutputSchema, {
 });
 
 /**
- * Encodes the ranges of a `SnapshotReadOutput` page by page, which the library cannot. Each range starts with
- * its length, so every page must be measured before the first is encoded.
+ * Encodes the ranges of a `SnapshotReadOutput` page by page, which the protobuf library cannot do. Each range
+ * starts with its length, so every page must be measured before the first is encoded.
  */
 export class RangeEncoder {
   readonly #rangeBytes: number[] = [];
   #startedCount = 0;
 
-  /** Returns an upper bound on the encoded size of these pages. */
+  /**
+   * Adds these pages to the lengths of their ranges, and returns an upper bound on their encoded size in
+   * bytes.
+   */
   measure(pages: readonly ReadResult[]): number {
     return pages.reduce((totalBytes, { range, entries }) => {
       const sizeBytes = entries.reduce((sum, entry) => sum + countFieldBytes(countEntryBytes(entry)), 0);
@@ -157,7 +162,10 @@ function writeBytes(writer: ByteWriter, field: number, bytes: Uint8Array): void 
   writer.raw(bytes);
 }
 
-/** Its tag, its length and its content. An empty field is omitted. */
+/**
+ * The encoded size of a protobuf field with `length` bytes of content, including its tag and length prefix.
+ * It is 0 for an empty field, which is omitted.
+ */
 function countFieldBytes(length: number): number {
   return length && 1 + varintBytes(length) + length;
 }

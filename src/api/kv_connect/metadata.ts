@@ -10,13 +10,13 @@ import type { Assignment } from "./failover.ts";
 /** Supported protocol versions, preferred first. Version 1 lacks relative URLs, and no client needs it. */
 const VERSIONS = [3, 2];
 /**
- * Clients refresh before expiry: Deno once a minute, and the npm client before each request if less than five
- * minutes remain.
+ * How long the metadata is valid without failover. Clients refresh it before it expires: Deno once a minute,
+ * and the npm client before each request if less than five minutes remain.
  */
 const METADATA_TTL_MS = 24 * 60 * 60 * 1_000;
 /**
- * Clients send about 30 bytes. 2 MB of JSON could hold a million elements, which the error message would
- * list.
+ * The size limit of a metadata request. Clients send about 30 bytes. 2 MB of JSON could offer a million
+ * versions, which the error message would list.
  */
 const MAX_BODY_BYTES = 1_024;
 
@@ -50,13 +50,16 @@ export function createMetadata(
   };
 }
 
-/** This node's own URL is relative, so that it works behind a proxy that adds a prefix. */
+/**
+ * Returns the URL for data requests: on the node at `peerUrl`, or else on this node. This node's own URL is
+ * relative, so that it works behind a proxy that adds a prefix.
+ */
 function dataPathUrl(path: string, peerUrl: string | undefined): string {
   if (path === "/") return `${peerUrl ?? "."}/kv`;
   return peerUrl === undefined ? `.${path.slice(path.lastIndexOf("/"))}/kv` : `${peerUrl}${path}/kv`;
 }
 
-/** An empty body implies version 1. */
+/** Returns the protocol versions that a metadata request offers. An empty body implies version 1. */
 function offeredVersions(body: Uint8Array): readonly number[] {
   if (body.length === 0) return [1];
   const expected = 'invalid KV Connect metadata request; send {"supportedVersions":[2,3]}';

@@ -17,7 +17,7 @@ export const WIRE_ENCODINGS: Readonly<Record<Encoding, ValueEncoding>> = {
   u64: ValueEncoding.VE_LE64,
 };
 
-/** May modify `data` in place. */
+/** Converts a KV Connect value and its encoding to the store's format. May modify `data` in place. */
 export function toStoredValue(
   { data, encoding }: { readonly data: Uint8Array; readonly encoding: ValueEncoding },
 ): { value: Uint8Array; encoding: Encoding } {
@@ -37,8 +37,8 @@ export function toStoredValue(
 }
 
 /**
- * Deno writes version 16 of V8's format, which Node 20 rejects. Below 4 GiB it differs from version 15 only
- * in the header, and both runtimes read 15.
+ * Changes the header of a V8-serialized value from format version 16 to 15, in place. Deno writes version 16,
+ * which Node 20 rejects. Below 4 GiB the two versions differ only in the header, and both runtimes read 15.
  */
 function downgradeV8Header(data: Uint8Array): Uint8Array {
   if (data[0] === V8_VERSION_TAG && data[1] === 16) data[1] = 15;

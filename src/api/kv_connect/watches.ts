@@ -21,14 +21,18 @@ import { isFromProxy } from "../http/authenticator.ts";
 import { checkWatch } from "./limits.ts";
 import { decodeWatch, encodeWatchFrame, FRAME_LENGTH_BYTES } from "./messages.ts";
 
-/** Per watched key, excluding its bytes: one copy here, one in the cursor, and two in the watch's name. */
+/**
+ * The estimated memory per watched key, excluding the key's bytes. Those are charged four times: for one copy
+ * in this module, one in the cursor, and two in the watch's name, which is in hex.
+ */
 const KEY_BYTES = 512;
 
 /** Keepalive interval. */
 const PING_MS = 5_000;
 /**
- * Deno's client uses one connection, which has a limited number of concurrent streams. If all were
- * watches, every other call would hang silently. Proxies are exempt because they open more connections.
+ * The most watches on one connection, which leaves some HTTP/2 streams free for other calls. Deno's client
+ * uses one connection, and if all its streams were watches, every other call would hang silently. Proxies are
+ * exempt because they open more connections.
  */
 const MAX_WATCHES_PER_CONNECTION = MAX_STREAMS - 48;
 /** An empty frame, used as a keepalive. */
@@ -80,13 +84,16 @@ export class Watches {
 }
 
 /**
- * The response body of one client. Its cursor is only a signal to read the keys again. That fails on a
- * partitioned node, so that the client can reconnect to another.
+ * The response body of one client's watch. It uses the store's changes only as a signal to read the watched
+ * keys again. The watch fails on a partitioned node, so that the client can reconnect to another.
  */
 class WatchBody implements WatchEncoder<Uint8Array | number> {
   readonly #name: string;
   #watch: StoreWatch<Uint8Array | number>;
-  /** The versions in the last frame. Two states with equal versions are equal. */
+  /**
+   * The versions of the watched keys in the last frame, joined with commas. If they are unchanged, so are the
+   * values.
+   */
   #versions: string | undefined;
 
   constructor(
@@ -106,8 +113,8 @@ class WatchBody implements WatchEncoder<Uint8Array | number> {
   }
 
   /**
-   * Resolves to undefined at the end. If it rejects, the client reopens the watch and receives the error
-   * then.
+   * Waits for the next frame, and resolves to undefined once the watch has ended. If it rejects, the response
+   * just ends; the client then reopens the watch and receives the error at that point.
    */
   async nextFrame(): Promise<Uint8Array | undefined> {
     for (;;) {
@@ -126,7 +133,10 @@ class WatchBody implements WatchEncoder<Uint8Array | number> {
     }
   }
 
-  /** Returns the frame's size if it must wait for memory. */
+  /**
+   * Builds the next frame from the current state of the watched keys. Returns the frame's size instead if it
+   * must wait for memory, and undefined if there is nothing to send.
+   */
   finish(
     _changeCount: number,
     _progressVersion: number,

@@ -127,7 +127,10 @@ function parseExpiry({ expireAtMs }: Mutation): number {
   return Number(expireAtMs > BigInt(Number.MAX_SAFE_INTEGER) ? 0n : expireAtMs);
 }
 
-/** Uses Deno KV's error messages where they exist, because applications match on them. */
+/**
+ * Converts the store's rejection of a mutation to an HTTP error. It uses Deno KV's error messages where they
+ * exist, because applications match on them.
+ */
 function toMutationError({ rejection, mutation }: AtomicResult, { mutations }: Atomic): HttpError {
   const kind = mutations[mutation]?.kind ?? "sum";
   switch (rejection) {

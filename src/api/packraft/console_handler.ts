@@ -18,7 +18,8 @@ export class ConsoleHandler {
   }
 
   /**
-   * Executes a console command. Call the returned function after the iteration's flush to get the response.
+   * Executes a console command. Call the returned function to get the response, once the current event loop
+   * iteration has been flushed.
    */
   handle({ client }: ClientRequester, { line }: ClientRequestOf<"ConsoleRequest">): () => ClientResponse {
     const isLocal = isSameHost(client.stream) && client.forwardedFor === undefined;

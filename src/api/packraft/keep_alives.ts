@@ -8,7 +8,10 @@
 import type { Timers } from "../../runtime/mod.ts";
 import type { Connection } from "../../net/mod.ts";
 
-/** A client tolerates a second of silence, which must also cover a 300 ms round trip and a 500 ms pause. */
+/**
+ * The interval between keepalives to a waiting client. A client tolerates a second of silence, which must
+ * also cover a 300 ms round trip and a 500 ms pause.
+ */
 const INTERVAL_MS = 150;
 
 interface Client {

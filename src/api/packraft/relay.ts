@@ -13,7 +13,8 @@ import { checkPeerIdentity, Connection, type Session, type TrustConfig } from ".
 import { cannotForward, encodeResponse } from "./client_rejections.ts";
 
 /**
- * Covers the TCP and TLS handshakes on a slow link, and expires before the client gives up on the forwarding.
+ * The timeout for connecting to the target node. It covers the TCP and TLS handshakes on a slow link, and
+ * expires before the client gives up on the forwarding.
  */
 const CONNECT_TIMEOUT_MS = 1_500;
 
@@ -21,12 +22,18 @@ export interface RelayOptions {
   readonly platform: Pick<Platform, "connect" | "after">;
   readonly trust: TrustConfig;
   readonly address: MemberAddress;
-  /** Asserts the client's identity. The target's response to it reaches the client like any other. */
+  /**
+   * The first request to send to the target node, which asserts the client's identity. The target's response
+   * to it is relayed to the client like any other.
+   */
   readonly request: ClientRequestOf<"ForwardRequest">;
   readonly transactionId: string;
 }
 
-/** Takes over the client's connection. */
+/**
+ * Takes over the client's connection, connects to the target node, and then copies bytes in both directions.
+ * If connecting fails, the client gets an error response.
+ */
 export function startRelay(client: Connection, options: RelayOptions): void {
   const { platform, address, trust, request, transactionId } = options;
   const reject = (problem: string) =>
@@ -66,14 +73,20 @@ export function startRelay(client: Connection, options: RelayOptions): void {
   };
 }
 
-/** Copies one connection's input to the other. It is not read again until its last chunk has been written. */
+/**
+ * One direction of a relay: copies the input of the `own` connection to the `other`. It accepts no more input
+ * until the previous chunk has been written.
+ */
 class Pipe implements Session {
   readonly isAccepted = true;
   isFinished = false;
 
   constructor(readonly own: Connection, readonly other: Connection, readonly close: () => void) {}
 
-  /** A relay cannot see requests, so otherwise the idle timeout always applies to it. */
+  /**
+   * Whether output is waiting to be sent on this connection. A relay cannot see which requests are pending,
+   * so at all other times the idle timeout applies to it.
+   */
   get hasPendingResponses(): boolean {
     return this.own.unsentBytes > 0;
   }

@@ -8,11 +8,17 @@
  * @module
  */
 
-/** Smaller files are deleted immediately. */
+/**
+ * Files of at least this size are deleted in the background. Smaller ones are deleted immediately, unless
+ * earlier deletions are still queued.
+ */
 const LARGE_BYTES = 4 * 1024 * 1024;
 
 export class GarbageFiles {
-  /** Deletion queue. It is processed in order, so that the log never has a gap. */
+  /**
+   * The queue of files to delete. It is processed in order, so that the Raft log's remaining segments never
+   * have a gap.
+   */
   readonly #paths = new Set<string>();
   /** Open reader count per path. */
   readonly #readers = new Map<string, number>();

@@ -7,7 +7,10 @@ import type { AcceptFailure, ByteStream, Port, Schedule, Traffic } from "../../r
 import { closeQuietly, isSocketError, SocketStream } from "./socket_stream.ts";
 import { after } from "../timers.ts";
 
-/** Out of file descriptors or memory. These need a backoff, since an immediate retry would fail too. */
+/**
+ * The `accept` errors that mean a shortage of file descriptors or memory. They need a backoff, since an
+ * immediate retry would fail too.
+ */
 const SHORTAGE_CODES = ["EMFILE", "ENFILE", "ENOBUFS", "ENOMEM"];
 const BACKOFF_MS = 50;
 

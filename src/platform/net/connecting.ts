@@ -41,7 +41,10 @@ export async function connectTo(
 export const dialPlaintext: Dialer = async (address, port, signal, traffic) =>
   new SocketStream(await openConnection(address, port, signal), traffic);
 
-/** Rejects on abort. The underlying lookup cannot be cancelled. */
+/**
+ * Settles like `promise`, but rejects as soon as `signal` is aborted. The work behind the promise, a DNS
+ * lookup, cannot be cancelled.
+ */
 function abortable<Result>(promise: Promise<Result>, signal: AbortSignal): Promise<Result> {
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason);

@@ -6,12 +6,21 @@
 import { MAX_PORT } from "../../../packraft/mod.ts";
 import { ListenError } from "./listen.ts";
 
-/** Below the ephemeral range, where an outbound connection could take the port of a restarting node. */
+/**
+ * The range in which to look for free ports by default. It is below the ephemeral range, in which an outbound
+ * connection could take the port of a restarting node.
+ */
 const DEFAULT_RANGE = "10000-30000";
-/** The highest port that `fetch` and browsers block. An HTTP port here would be unreachable. */
+/**
+ * A port that is never returned, because `fetch` and browsers refuse to connect to it. It is the highest port
+ * that they block.
+ */
 const BLOCKED_PORT = 10_080;
 
-/** Where the previous search ended. The ports it returned may not be bound yet, so they still look free. */
+/**
+ * The port after the last one that the previous search tried. The next search continues there, because ports
+ * that were just returned may not be bound yet, and so still look free.
+ */
 let nextPort: number | undefined;
 
 /**

@@ -22,13 +22,19 @@ export function isIpAddress(host: string): boolean {
 }
 
 /**
- * An older entry is refreshed on its next use, even if connecting succeeds: after pods swap addresses, the
- * wrong node accepts the connection.
+ * The age after which a cached DNS result is refreshed on its next use. That happens even if connecting
+ * succeeds, because after pods swap addresses, the wrong node accepts the connection.
  */
 const STALE_MS = 1_000;
-/** Bounds the cache, since senders can advertise any host name. */
+/**
+ * The most host names in the cache. It needs a bound, since other nodes' messages can advertise any host
+ * name.
+ */
 const MAX_NAMES = 32;
-/** Each lookup occupies a thread and cannot be cancelled, so bogus names could starve those of members. */
+/**
+ * With this many DNS lookups pending, a name that is not in the cache fails without a lookup. Each lookup
+ * occupies a thread and cannot be cancelled, so lookups of bogus names could starve those of members.
+ */
 const MAX_LOOKUPS = 16;
 
 interface CacheEntry {

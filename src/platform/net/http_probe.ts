@@ -32,7 +32,10 @@ export async function probeHttp(url: string, ca: string | undefined, timeoutMs: 
   }
 }
 
-/** Uses Node's sockets, because a handshake of `Deno.startTls` with a silent peer cannot be cancelled. */
+/**
+ * Connects to the URL's host, with TLS for `https:`. It uses Node's sockets, because a handshake of
+ * `Deno.startTls` with a silent peer cannot be cancelled.
+ */
 async function open(target: URL, ca: string | undefined, signal: AbortSignal): Promise<Socket> {
   const net = await import("node:net");
   const tls = target.protocol === "https:" ? await import("node:tls") : undefined;

@@ -6,11 +6,15 @@
  * @module
  */
 
-/** A value for `NO_PROXY`. Deno does not apply `*` to IP addresses. */
+/**
+ * The loopback hosts, as a value for `NO_PROXY`. They must be listed, because Deno does not apply `*` to IP
+ * addresses.
+ */
 export const LOOPBACK_HOSTS = "localhost,127.0.0.1,::1";
 
 /**
- * Applies to this process and its children. Call it before the first `fetch`. Downloads still use the proxy.
+ * Adds the loopback hosts to `NO_PROXY`, for this process and its children. Call it before the first `fetch`.
+ * Requests to other hosts, such as downloads, still use the proxy.
  */
 export function bypassProxyForLoopback(): void {
   if (Deno.permissions.querySync({ name: "env" }).state !== "granted") return;

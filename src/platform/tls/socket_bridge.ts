@@ -46,7 +46,9 @@ export class SocketBridge extends Duplex {
   }
 
   /**
-   * Call with the stream that the node reads: the TLS socket once it is secure, or for plaintext this bridge.
+   * Ties the bridge to the stream that the node reads. Closing either then closes the other, and data from
+   * that stream resets the count of bytes received without application data. Pass the TLS socket once it is
+   * secure, or for plaintext this bridge itself.
    */
   attach(socket: Readable): void {
     socket.on("data", () => this.#bytesWithoutData = 0);
@@ -83,7 +85,7 @@ export class SocketBridge extends Duplex {
     for (let sent = 0; sent < bytes.length;) sent += await this.#connection.write(bytes.subarray(sent));
   }
 
-  /** As on a `net.Socket`. */
+  /** Closes the bridge once the pending writes have been flushed, like `destroySoon` on a `net.Socket`. */
   destroySoon(): void {
     this.end(() => this.destroy());
   }

@@ -23,10 +23,14 @@ import { TlsIdentity } from "./tls.ts";
 const { duplexPair } = await import("node:stream");
 
 /**
- * Deno accepts a handshake message of 64 KiB. This leaves space for the framing and the messages around it.
+ * The size limit of a node's certificate chain in DER. Deno accepts a handshake message of 64 KiB, and this
+ * limit leaves space for the framing and the messages around the chain.
  */
 const MAX_CHAIN_BYTES = 60_000;
-/** The handshake takes milliseconds, but Deno does not report every failure. */
+/**
+ * The timeout of the trial handshake. The handshake takes only milliseconds, but Deno does not report every
+ * failure.
+ */
 const TIMEOUT_MS = 30_000;
 
 /** @throws {CredentialsError} unless the credentials work as both server and client */
@@ -55,7 +59,10 @@ export async function tryHandshake(credentials: Credentials, paths: CredentialPa
   }
 }
 
-/** Deno sends all of `tls.ca` as its chain, and the receiver of too long a chain stalls without an error. */
+/**
+ * Throws if the certificate and its CAs are too large for a handshake. Deno sends all of `tls.ca` as its
+ * chain, and the receiver of too long a chain stalls without an error.
+ */
 function requireShortChain({ ca, cert }: Credentials, paths: CredentialPaths): void {
   const chain = parseCertificates(cert + ca, paths.ca);
   const chainBytes = chain.reduce((sum, { raw }) => sum + raw.length, 0);

@@ -5,10 +5,16 @@
  */
 import { useEffect, useState } from "preact/hooks";
 
-/** Longer than a node waits for a leader, so that its own error arrives first. */
+/**
+ * The default timeout of an API request. It is longer than a node waits for a leader, so that the node's own
+ * error arrives first.
+ */
 const TIMEOUT_MS = 25_000;
 const RETRY_MS = 1_000;
-/** A view of busy keys reloads at most this often, and spends at most a quarter of its time loading. */
+/**
+ * The shortest pause between two reloads of a view whose watched keys keep changing. After a slow load the
+ * pause is longer, so that the view spends at most a quarter of its time loading.
+ */
 const MIN_RELOAD_MS = 500;
 const RELOAD_PAUSE_FACTOR = 3;
 const TOKEN_KEY = "drafty token";
@@ -25,8 +31,8 @@ export class ApiError extends Error {
 }
 
 /**
- * JSON that a request carries as the user typed it. Parsing it here would round a 64-bit id before the node
- * can object.
+ * JSON text that is sent in a request exactly as the user typed it. Parsing and reserializing it in the
+ * browser would round a 64-bit id before the node could reject it.
  */
 export class JsonText {
   /** @param {string} text @throws {SyntaxError} unless it is one JSON value */
@@ -45,7 +51,10 @@ function stringify(value) {
   return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringify(field)}`).join()}}`;
 }
 
-/** Keeps a token until the tab closes, or discards it. @param {string | null} token */
+/**
+ * Stores the access token until the tab closes. Null discards the stored token.
+ * @param {string | null} token
+ */
 export function storeToken(token) {
   if (token === null) return sessionStorage.removeItem(TOKEN_KEY);
   // Strip invisible characters picked up by copy and paste. They are invalid in both tokens and headers.
@@ -179,7 +188,8 @@ export function useLiveData(id, source) {
 }
 
 /**
- * Reads a value again after each event.
+ * Hook that returns the result of `read`, and calls `read` again whenever `target` fires an event of this
+ * `type`.
  * @template T
  * @param {EventTarget} target
  * @param {string} type

@@ -117,7 +117,11 @@ function formatTime(wallMs) {
   return new Date(wallMs).toLocaleTimeString("en-GB");
 }
 
-/** A canvas cannot use CSS variables. @param {HTMLElement} element @param {string} variable */
+/**
+ * Resolves a CSS variable to its colour, because a canvas cannot use CSS variables.
+ * @param {HTMLElement} element
+ * @param {string} variable
+ */
 function resolveColour(element, variable) {
   element.style.caretColor = `var(${variable})`;
   return getComputedStyle(element).caretColor;
@@ -129,7 +133,8 @@ function createOptions({ unit, series, colours: variables = COLOURS }, element, 
     .map((variable) => resolveColour(element, variable));
   const format = (/** @type {number} */ value) => NUMBER.format(value) + unit;
   /**
-   * Shows the value under the cursor, or else the latest.
+   * Creates the function that formats a series' value in the legend. It shows the value under the cursor, or
+   * else the latest value.
    * @param {(value: number) => string} format
    * @returns {uPlot.Series.Value}
    */

@@ -24,7 +24,9 @@ import { ActionDialog, field } from "./widgets.js";
 /** @import { App } from "./widgets.js" */
 
 /**
- * After a conflict, shows the current value and makes the next attempt conditional on that.
+ * Hook for a write that is conditional on the version of `entry`, or without `entry` on the key's absence.
+ * After a conflict, it provides a notice with the current value, and makes the next attempt conditional on
+ * that value's version.
  * @param {Entry | undefined} entry
  */
 function useConditionalWrite(entry) {
@@ -57,14 +59,15 @@ function useConditionalWrite(entry) {
 }
 
 /**
- * Holds back the first attempt to replace JSON with text that its readers could not parse.
+ * Hook that warns before a stored JSON value is replaced with text that is not JSON, which the value's
+ * readers could not parse. The first attempt to save is held back, and a second one goes through.
  * @param {Entry | null | undefined} current
  */
 function useJsonWarning(current) {
   const [problem, setProblem] = useState("");
   const wasJson = current?.json !== undefined ||
     typeof current?.value === "string" && tryParseJson(current.value) !== undefined;
-  /** @param {string} text @returns {boolean} whether it may be saved */
+  /** @param {string} text @returns {boolean} whether the text may be saved */
   const check = (text) => {
     try {
       if (wasJson && !problem) JSON.parse(text);
@@ -104,7 +107,8 @@ export function DeleteDialog({ app, db, entry }) {
 }
 
 /**
- * Writes a past value again. @param {{ app: App, route: Route, entry: Entry, current: Entry | null }} props
+ * A dialog that restores a key's past value, `entry`, by writing it as a new version.
+ * @param {{ app: App, route: Route, entry: Entry, current: Entry | null }} props
  */
 export function RestoreDialog({ app, route, entry, current }) {
   const { key, value, json, u64, v8, expires_at } = entry;

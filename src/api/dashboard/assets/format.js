@@ -6,17 +6,26 @@
 
 const NUMBER = new Intl.NumberFormat("en");
 
-/** "12,346" @param {number} value */
+/**
+ * Formats a number with thousands separators, such as "12,346".
+ * @param {number} value
+ */
 export function count(value) {
   return NUMBER.format(value);
 }
 
-/** "1 entry", "3 entries" @param {number} value @param {string} singular @param {string} plural */
+/**
+ * Formats a count with its noun, such as "1 entry" or "3 entries".
+ * @param {number} value @param {string} singular @param {string} plural
+ */
 export function pluralize(value, singular, plural) {
   return `${count(value)} ${value === 1 ? singular : plural}`;
 }
 
-/** "310 ms", "4.2 s", "12 min", "5 h", "3 days" @param {number} ms */
+/**
+ * Formats a duration, such as "310 ms", "4.2 s", "12 min", "5 h" or "3 days".
+ * @param {number} ms
+ */
 export function duration(ms) {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   if (ms < 9_950) return `${(ms / 1_000).toFixed(1)} s`;
@@ -26,7 +35,10 @@ export function duration(ms) {
   return hours < 48 ? `${Math.round(hours)} h` : `${Math.round(hours / 24)} days`;
 }
 
-/** "512 B", "1.2 MB" @param {number} bytes */
+/**
+ * Formats a size in decimal units, such as "512 B" or "1.2 MB".
+ * @param {number} bytes
+ */
 export function size(bytes) {
   const units = ["B", "kB", "MB", "GB", "TB"];
   let value = bytes;
@@ -38,7 +50,10 @@ export function size(bytes) {
   return `${unit === 0 || value >= 99.5 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }
 
-/** "14:03:21", with the date unless it is today. @param {number} wallMs */
+/**
+ * Formats a Unix time in milliseconds as local time, such as "14:03:21", with the date unless it is today.
+ * @param {number} wallMs
+ */
 export function timeOfDay(wallMs) {
   const date = new Date(wallMs);
   const isToday = date.toDateString() === new Date().toDateString();

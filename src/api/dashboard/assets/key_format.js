@@ -11,7 +11,10 @@ import { withQuery } from "./api.js";
  * Route
  */
 
-/** A key can be 2,000 folders deep, and listing them all would freeze the page. */
+/**
+ * The most prefixes that `listPrefixes` returns. A key can be 2,000 folders deep, and listing them all would
+ * freeze the page.
+ */
 const MAX_PREFIXES = 16;
 
 /** @param {string} db */
@@ -25,7 +28,7 @@ export function formatKey(key) {
 }
 
 /**
- * The inverse of `formatKey`. A tuple of strings can also be a path.
+ * The inverse of `formatKey`. A tuple of strings can also be written as a path, such as `users/ada`.
  * @param {string} db
  * @param {string} text
  * @returns {Key}
@@ -41,8 +44,9 @@ export function parseKey(db, text) {
 }
 
 /**
- * A new key for a write. `parseKey` is for browsing, and drops a final slash or rounds a number. This leaves
- * the text for the node to parse, which rejects both.
+ * Converts the name that the user typed for a new key into the key of a write request. `parseKey` is for
+ * browsing, and silently drops a tuple's final slash or rounds a large number. This function leaves a tuple
+ * as text for the node to parse, and the node rejects both mistakes.
  *
  * @param {string} db @param {string} text @returns {Key}
  */
@@ -78,7 +82,8 @@ function fromHex(hex) {
 }
 
 /**
- * The longest prefixes of a key that end a folder, followed by the key itself.
+ * Lists the folders that contain a key, outermost first, followed by the key itself. Only the last
+ * `MAX_PREFIXES` items are returned.
  * @param {Key} key
  * @returns {Key[]}
  */
@@ -109,7 +114,11 @@ export function formatRelative(key, prefix) {
     formatKey(key);
 }
 
-/** Hex also reaches binary keys, and keys such as ".." that browsers normalize. @param {Key} key */
+/**
+ * Encodes a key for a request URL: a tuple as JSON, and any other key in hex. Hex also works for binary keys,
+ * and for keys such as ".." that browsers would normalize.
+ * @param {Key} key
+ */
 export function toParameter(key) {
   return Array.isArray(key)
     ? { text: JSON.stringify(key), key_encoding: "text" }

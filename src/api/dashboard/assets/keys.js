@@ -27,7 +27,10 @@ import { button, loadingState, placeholder, readForm } from "./widgets.js";
 /** @typedef {{ entries: Entry[], folders: Key[], cursor?: string, databases: Database[] }} Page */
 
 const PAGE_ITEMS = 100;
-/** Each request of a search examines up to 10,000 keys. */
+/**
+ * The most list requests that are made to fill one page of the key browser. A search may need several,
+ * because each request examines at most 10,000 keys.
+ */
 const MAX_REQUESTS_PER_PAGE = 10;
 
 /** @param {App} app */

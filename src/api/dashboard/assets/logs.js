@@ -17,7 +17,11 @@ const MAX_CELLS = 30;
 const WIDTH = 600;
 const HEIGHT = 26;
 
-/** The tail of the log, back to the slowest node. @param {Overview} overview @returns {IndexRange} */
+/**
+ * The range of log indexes to draw: the tail of the log, reaching back to the slowest node.
+ * @param {Overview} overview
+ * @returns {IndexRange}
+ */
 export function visibleRange({ nodes }) {
   const reports = nodes.flatMap(({ report }) => report ?? []);
   const last = Math.max(1, ...reports.map((report) => report.last_log_index));
@@ -36,7 +40,10 @@ export function visibleRange({ nodes }) {
 export function strip(report, range) {
   const entries = range.last - range.first + 1;
   const unit = WIDTH / entries;
-  /** The right edge of an entry. @param {number} index */
+  /**
+   * The x coordinate of the right edge of a log entry.
+   * @param {number} index
+   */
   const edge = (index) => Math.max(0, Math.min(WIDTH, (index - range.first + 1) * unit));
   /** @param {string} name @param {number} after @param {number} upTo */
   const bar = (name, after, upTo) => {
@@ -66,7 +73,10 @@ export function strip(report, range) {
   );
 }
 
-/** Whether a node is lagging, or is too stale to know. @param {NodeDetails} report */
+/**
+ * Whether a node lags behind the leader, or its state is too stale to tell.
+ * @param {NodeDetails} report
+ */
 export function isBehind({ lag_entries, is_stale, role }) {
   return lag_entries > 0 || (role !== "leader" && is_stale);
 }
@@ -82,7 +92,10 @@ export function lag(report) {
   return isBehind(report) ? `last in sync ${duration(age_ms)} ago` : "in sync";
 }
 
-/** For the tooltip and screen readers. @param {NodeDetails} report */
+/**
+ * Describes a node's log positions in words, for the tooltip and screen readers.
+ * @param {NodeDetails} report
+ */
 function describeLog({ snapshot_index, last_applied, commit_index, durable_index, last_log_index }) {
   const kept = snapshot_index === 0 ? "no snapshot" : `snapshot up to ${snapshot_index}`;
   return `last entry ${last_log_index}, durable ${durable_index}, committed ${commit_index}, ` +

@@ -17,7 +17,7 @@ import { button, errorMessage, field, placeholder, readForm } from "./widgets.js
 /** @import { Identity, Overview } from "../api_types.ts" */
 
 const POLL_MS = 1_000;
-/** Keeps the title of a background tab current. */
+/** How often the overview is polled while the tab is hidden, to keep the tab's title current. */
 const HIDDEN_POLL_MS = 8_000;
 const POLL_TIMEOUT_MS = 5_000;
 const NOTIFICATION_MS = 6_000;

@@ -13,7 +13,10 @@ import { card, placeholder } from "./widgets.js";
 /** @import { ComponentChildren } from "preact" */
 /** @import { Overview } from "../api_types.ts" */
 
-/** As in the alert DraftyBackupOverdue. */
+/**
+ * The age beyond which the last backup is shown as overdue. It matches the Prometheus alert
+ * DraftyBackupOverdue.
+ */
 const MAX_BACKUP_AGE_MS = 26 * 3_600_000;
 
 /** @param {import("./widgets.js").App} app */

@@ -1,5 +1,5 @@
 /**
- * The list of queues, the messages of one, and the lookup of a message.
+ * The queue views: the list of queues, the messages of one queue, and the lookup of a message by its id.
  *
  * @module
  */
@@ -29,13 +29,22 @@ const STATES = /** @type {State[]} */ (Object.keys(LABELS));
 const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
 const PAGE_MESSAGES = 20;
 const PREVIEW_LENGTH = 300;
-/** A free worker takes a ready message within a second. This is also more than two polls. */
+/**
+ * How long a ready message must wait before the dashboard warns that no worker is taking it. A free worker
+ * takes a ready message within a second. This delay also spans more than two polls.
+ */
 const UNATTENDED_MS = 5_000;
-/** The overview stays open for long, and the node reads every queue that it lists. */
+/**
+ * How often the overview polls the queues for its notices. It polls slowly, because the overview stays open
+ * for a long time and the node reads every queue that it lists.
+ */
 const NOTICE_POLL_MS = 5_000;
 const NOTICE_PAGES = 10;
 const NOTICE_LINKS = 5;
-/** As in `drafty status`. */
+/**
+ * The percentage of its size limit at which a queue counts as nearly full. `drafty status` uses the same
+ * threshold.
+ */
 const NEARLY_FULL_PERCENT = 80;
 const ACTIVITY_CHART = {
   title: "Jobs in the last hour",
@@ -55,7 +64,11 @@ function linkTo({ db, name }, state, cursor) {
   return withQuery("#/queues", { db, name, state, cursor });
 }
 
-/** Every Deno KV queue is named "default", so the name alone is not enough. @param {QueueName} queue */
+/**
+ * Formats a queue's name with its database, if it has one. Every Deno KV queue is named "default", so the
+ * name alone is not enough.
+ * @param {QueueName} queue
+ */
 function formatName({ db, name }) {
   return db ? `${name} in database ${db}` : name;
 }
@@ -187,8 +200,9 @@ function QueueList(app) {
 }
 
 /**
- * Says so if nobody is taking the ready messages. One reading cannot tell, because a worker that is between
- * two jobs holds no claim. The notice therefore waits, and starts again whenever a count shows progress.
+ * Renders a warning if no worker is taking a queue's ready messages. One poll cannot show that, because a
+ * worker that is between two jobs holds no claim. The warning therefore appears only after a delay, which
+ * restarts whenever one of the queue's counts shows progress.
  *
  * @param {App} app @param {Queue} queue
  */
@@ -232,7 +246,10 @@ function messageSearch(queue, id = "") {
   );
 }
 
-/** Follows one message through its states. @param {App} app */
+/**
+ * The view of a single message, looked up by its id. It polls, to follow the message through its states.
+ * @param {App} app
+ */
 function Lookup(app) {
   const { query, paused } = app;
   const queue = { db: query.get("db"), name: query.get("name") ?? "" };
@@ -341,7 +358,8 @@ function activityChart(queue, minutes) {
 }
 
 /**
- * One line, which unfolds into the whole payload. @param {{ queue: QueueName, message: QueuedMessage }} props
+ * Shows a one-line preview of a message's payload, which expands to the whole payload.
+ * @param {{ queue: QueueName, message: QueuedMessage }} props
  */
 function FoldedPayload({ queue, message: { id, preview } }) {
   const [isOpen, setOpen] = useState(false);
@@ -368,7 +386,10 @@ async function loadPayload(queue, id, signal) {
   return (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
 }
 
-/** One line with the message and its root cause, which unfolds into the whole text. @param {string} error */
+/**
+ * Shows a job's error as one line with its message and root cause, which expands to the whole text.
+ * @param {string} error
+ */
 function foldedError(error) {
   // Drop the stack frames, which are the indented lines in JavaScript, Python and Java alike.
   const [message, ...causes] = error.split("\n").filter((line) => /^\S/.test(line));

@@ -13,15 +13,19 @@ import { formatKeyPath, hasPlainKeys, toHex, tryParseJson } from "./key_format.j
 const MAX_SHOWN_LENGTH = 100_000;
 const PREVIEW_LENGTH = 2_000;
 const MAX_INDENT = 20;
-/** A text area would hide or change these, as it does carriage returns. */
+/**
+ * Matches control characters other than newline and tab. A text area would hide or change them, as it does
+ * carriage returns, so a value that contains one is edited in hex.
+ */
 const CONTROL_CHARACTER = /[^\P{Cc}\n\t]/u;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g;
 
 const removeSpaces = (/** @type {string} */ text) => text.replaceAll(/\s/g, "");
 
 /**
- * By name, how each type's text becomes the fields of a write. @satisfies {Record<string, (text: string, db:
- * string) => object>}
+ * The value types that the editor offers, by display name. Each function converts the editor's text into the
+ * fields of a write.
+ * @satisfies {Record<string, (text: string, db: string) => object>}
  */
 export const VALUE_TYPES = {
   "Text (UTF-8 bytes)": (value) => ({ value }),
@@ -62,7 +66,11 @@ export async function readEntry({ db, key, revision }, signal) {
   }
 }
 
-/** Infinity if there is none. @param {Entry} entry */
+/**
+ * Returns the time left until an entry expires, or Infinity if it has no TTL or expiry time. `loadedMs` is
+ * the Unix time in milliseconds at which the entry was loaded.
+ * @param {Entry} entry
+ */
 export function computeTtlMs({ ttl_ms, expires_at }, loadedMs = Date.now()) {
   return Math.max(
     0,
@@ -97,7 +105,8 @@ export function Value({ entry }) {
 }
 
 /**
- * Indents the original tokens, because parsing would round large numbers and reorder fields.
+ * Indents JSON text and marks it up for syntax highlighting. It works on the original tokens, because parsing
+ * would round large numbers and reorder fields.
  * @param {string} json
  */
 function highlightJson(json) {

@@ -167,7 +167,11 @@ export function ActionDialog({ app, title, label, destructive, run, children }) 
   );
 }
 
-/** Only an explicit rejection proves that an action had no effect. @param {Error} error */
+/**
+ * Formats the error of a failed action, and says if the action may still take effect. Only an explicit
+ * rejection proves that an action had no effect.
+ * @param {Error} error
+ */
 function formatFailure(error) {
   return error instanceof ApiError && error.outcome === "unknown"
     ? `Outcome unknown (the action may still take effect): ${error.message}`

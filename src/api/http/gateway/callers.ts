@@ -19,7 +19,11 @@ export interface HttpCaller {
   readonly streams: Streams;
 }
 
-/** The service checks the scopes. @throws {HttpError} if the caller's role is too low */
+/**
+ * Checks that the caller has at least the `needed` role. Key scopes are checked later, by the store service.
+ *
+ * @throws {HttpError} if the caller's role is too low
+ */
 export function requireRole({ identity }: HttpCaller, needed: Role): void {
   if (hasRole(identity, needed)) return;
   throw new HttpError("forbidden", forbidden(identity, { kind: "role", needed }).message);

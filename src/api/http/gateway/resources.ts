@@ -20,7 +20,11 @@ export class GatewayResources {
     this.callers = new HttpCallers(options);
   }
 
-  /** Counts a stream whose handler has no way to end it gracefully. See `HttpListenerOptions.openStream`. */
+  /**
+   * Counts an open-ended response against its token's limit, for a handler that has not done so itself. Such
+   * a stream cannot be ended gracefully, so it is aborted on shutdown or revocation. See
+   * `HttpListenerOptions.openStream`.
+   */
   openStream(request: HttpRequest): void {
     this.callers.authenticate(request).streams.open(request, undefined, () => request.abort());
   }

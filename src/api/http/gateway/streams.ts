@@ -1,9 +1,9 @@
 /**
- * Accounts for one token's watches and other long-lived streams, of any protocol, and ends them when it is
- * revoked.
+ * Accounts for one token's watches and other long-lived streams on the HTTP port, of any protocol, and ends
+ * them when the token is revoked.
  *
- * What a stream holds while it is idle is charged to one pool, and its unsent events to another. A token that
- * has as many watches as it may therefore still receives their events.
+ * The memory of an idle stream is charged to one pool, and its unsent events to another. A token that has
+ * reached its limit of watches therefore still receives their events.
  *
  * @module
  */
@@ -12,13 +12,16 @@ import { Account, type Capacity, type Share, type ShareHolder } from "../../../r
 import { HttpError, type HttpRequest, overloaded } from "../../../net/http/mod.ts";
 import type { Output } from "../limits/output.ts";
 
-/** An idle stream with at most one cursor, excluding its keys and what the transport charges. */
+/**
+ * The estimated memory of an idle stream with at most one watch cursor, excluding its keys and what the
+ * transport charges.
+ */
 const STREAM_BYTES = 6 * 1024;
 
 export class Streams {
   readonly #watches: Share;
   readonly #idleTimeoutMs: number;
-  /** Includes streams that have ended but whose last frame is unsent. */
+  /** The open streams, including those that have ended but whose last frame is unsent. */
   readonly #open = new Set<{ readonly output: Output | undefined; end(reason: ClientError): void }>();
   #closeReason: ClientError | undefined;
 
@@ -28,12 +31,13 @@ export class Streams {
   }
 
   /**
-   * Charges a stream until its request closes.
+   * Registers a stream, and charges its memory to the token's share of the watch pool until its request
+   * closes. Returns the account that holds the charge.
    *
-   * @param output undefined if `end` discards what is unsent
+   * @param output the stream's unsent output; undefined if `end` discards what is unsent
    * @param end called if the node shuts down or the token is revoked
-   * @param retainedBytes its keys, and whatever else depends on the request
-   * @throws {HttpError} if it exceeds the token's share
+   * @param retainedBytes the memory for the stream's keys, and for whatever else depends on the request
+   * @throws {HttpError} if the stream exceeds the token's share
    */
   open(
     request: HttpRequest,
@@ -61,8 +65,8 @@ export class Streams {
   }
 
   /**
-   * Ends all streams because their token was revoked. A client that never drains them would hold memory
-   * forever.
+   * Ends all streams because their token was revoked. A stream whose last output stays unread for the idle
+   * timeout is then cancelled, because its client could otherwise hold memory forever.
    */
   revoke(reason: ClientError): void {
     this.close(reason);
@@ -70,7 +74,11 @@ export class Streams {
   }
 }
 
-/** @throws {HttpError} if an increase exceeds the token's share, in which case nothing is charged */
+/**
+ * Charges memory for a watch to `account`, or releases it if `deltaBytes` is negative.
+ *
+ * @throws {HttpError} if an increase exceeds the token's share, in which case nothing is charged
+ */
 export function reserveWatch(account: Account, deltaBytes: number): void {
   if (deltaBytes > Math.max(0, account.share.available)) throw overloaded(account.share);
   account.charge(deltaBytes);

@@ -26,8 +26,8 @@
  * - Watch events take no turn either. They have their own part of the share, for which `acquireEvents` waits.
  *
  * `Outputs` has a `ResponseQueue` for each token, and opens an `Output` for each request. `ResponsePool`
- * decides on evictions. On HTTP/2, one cancels only its stream: clients would resend the writes on a closed
- * connection.
+ * decides on evictions. On HTTP/2, an eviction cancels only the slow stream, because clients would resend
+ * their writes if the whole connection were closed.
  *
  * @module
  */
@@ -36,19 +36,25 @@ import { REQUEST_TIMEOUT_MS, type ResponsePermit, SMALL_RESPONSE_BYTES } from ".
 import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
 
 /**
- * A connection whose large responses hold this much of the pool is skipped, so one slow client cannot take
- * every turn.
+ * A connection whose large responses hold this fraction of the response pool gets no turn to build another,
+ * so that one slow client cannot take every turn.
  */
 const CONNECTION_FRACTION = 1 / 8;
-/** A larger response counts as this much of its share: a list of 100,000 leases must not block all others. */
+/**
+ * The most that one response is charged, as a fraction of its token's share, even if it is larger. A list of
+ * 100,000 leases must not block all other responses.
+ */
 const MAX_RESPONSE_FRACTION = 1 / 4;
-/** Small messages, such as keepalives, need nothing from the pool. */
+/**
+ * How many bytes of unsent events a stream may have without being charged. Small messages, such as
+ * keepalives, thus need nothing from the pool.
+ */
 const FREE_EVENT_BYTES = 1024;
-/** Events are charged in these units, so that most do not touch the pool. */
+/** Unsent events are charged in multiples of this size, so that most events need not update the pool. */
 const BLOCK_BYTES = 4 * 1024;
 /**
- * While large events wait, a stream sends what it has once it has more than this. With a further event of 4
- * KiB, it could exceed `SMALL_EVENT_BYTES` and have to wait too.
+ * While large events must wait for memory, a stream sends its batch as soon as the batch exceeds this size.
+ * With a further event of 4 KiB, the batch could exceed `SMALL_EVENT_BYTES` and have to wait too.
  */
 const FLUSH_EVENT_BYTES = 512;
 const CANCELLED = new HttpError("notDone", "the request was cancelled");
@@ -73,11 +79,14 @@ export class Outputs {
   }
 }
 
-/** One token's large responses, which take turns. */
+/** The queue of one token's requests that need to build a large response. They take turns, one at a time. */
 class ResponseQueue {
-  /** Whose turn it is. */
+  /** The output whose turn it is to build a large response, if any. */
   builder: Output | undefined;
-  /** In order of arrival, each with the function that starts its turn or rejects it. */
+  /**
+   * The outputs that wait for a turn, in order of arrival. Each maps to the function that starts its turn or,
+   * given an error, rejects it.
+   */
   readonly waiters = new Map<Output, (error?: HttpError) => void>();
   readonly #bytesByConnection = new WeakMap<ConnectionHandle, number>();
   #cancelWait: (() => void) | undefined;
@@ -104,7 +113,10 @@ class ResponseQueue {
     });
   }
 
-  /** Starts the next turn, if it can. */
+  /**
+   * Gives the turn to the next eligible waiter, if no response is being built and half of the token's share
+   * is free.
+   */
   serveWaiters(): void {
     if (this.builder !== undefined || this.#cancelWait !== undefined) return;
     const { share } = this;
@@ -122,7 +134,7 @@ class ResponseQueue {
     }
   }
 
-  /** Returns the new total of the connection's large responses. */
+  /** Adds `deltaBytes` to the memory that a connection's large responses hold, and returns the new total. */
   count(connection: ConnectionHandle, deltaBytes: number): number {
     const bytes = (this.#bytesByConnection.get(connection) ?? 0) + deltaBytes;
     if (deltaBytes !== 0) this.#bytesByConnection.set(connection, bytes);
@@ -147,7 +159,10 @@ function noCapacity(reason: string): HttpError {
 export class Output implements ResponsePermit {
   readonly #queue: ResponseQueue;
   #account: Account | undefined;
-  /** Set while it is waiting or building. */
+  /**
+   * Resolves when this output gets its turn to build a large response. It is set while the output is waiting
+   * for that turn or building.
+   */
   #turn: Promise<void> | undefined;
   /** What is charged for a large response or event. */
   #largeBytes = 0;
@@ -161,18 +176,24 @@ export class Output implements ResponsePermit {
     this.#queue = queue;
   }
 
-  /** How much of a stream may be produced without a call to `acquireEvents`. */
+  /** How many bytes of events the stream may produce for its next chunk without calling `acquireEvents`. */
   get allowedBytes(): number {
     if (this.#largeBytes > 0) return this.#expectedBytes + SMALL_RESPONSE_BYTES;
     return Math.max(FREE_EVENT_BYTES, Math.min(this.#queue.share.maxEventBytes, SMALL_RESPONSE_BYTES));
   }
 
-  /** Whether to send the events so far before adding more, since together they would have to wait. */
+  /**
+   * Whether to send the events collected so far before adding more, because a larger batch might have to wait
+   * for memory.
+   */
   get shouldFlush(): boolean {
     return this.#eventBytes > FLUSH_EVENT_BYTES && this.#queue.share.maxEventBytes < Infinity;
   }
 
-  /** Waits for the memory for a large event, and charges it until `release`. A watch has no deadline. */
+  /**
+   * Waits until there is memory for a large event, and charges it until `release`. The wait has no timeout,
+   * because a watch has no deadline.
+   */
   acquireEvents(sizeBytes: number): Promise<void> {
     if (this.request.isClosed) return Promise.reject(CANCELLED);
     this.release(); // otherwise this request could wait for memory that it holds itself
@@ -197,7 +218,10 @@ export class Output implements ResponsePermit {
     });
   }
 
-  /** Waits for its turn to build something large. Rejects with an `HttpError` if that takes too long. */
+  /**
+   * Waits for this request's turn to build a large response. With `expectedBytes`, it charges that size and
+   * passes the turn on immediately. Rejects with an `HttpError` if the wait takes too long.
+   */
   acquire(expectedBytes?: number): Promise<void> {
     if (this.request.isClosed) return Promise.reject(CANCELLED);
     if (this.#turn !== undefined) return this.#turn;
@@ -207,7 +231,10 @@ export class Output implements ResponsePermit {
     return this.#turn = this.#queue.enqueue(this);
   }
 
-  /** Builds a response body, and charges it if it is large. `build` calls `acquire` before it holds much. */
+  /**
+   * Builds a response body, and charges its size if it is large. The `build` callback must call `acquire`
+   * before it holds much memory.
+   */
   async build<Result>(
     build: () => Result | Promise<Result>,
     measure: (result: Result) => number,
@@ -222,7 +249,10 @@ export class Output implements ResponsePermit {
     }
   }
 
-  /** Charges something large, in its turn, until `release`. A second call only corrects the size. */
+  /**
+   * Waits for this request's turn, charges a large response until `release`, and ends the turn. A second call
+   * only corrects the charged size.
+   */
   async #reserve(sizeBytes: number): Promise<void> {
     try {
       if (this.#largeBytes === 0) await this.acquire();
@@ -244,7 +274,10 @@ export class Output implements ResponsePermit {
     this.#queue.serveWaiters();
   }
 
-  /** For events. Returns false, and charges nothing, if an increase must wait. */
+  /**
+   * Charges memory for unsent events, or releases it if `deltaBytes` is negative. Returns false, and charges
+   * nothing, if an increase must wait for memory.
+   */
   tryCharge(deltaBytes: number): boolean {
     const fits = countBlockBytes(this.#eventBytes + deltaBytes) <= countBlockBytes(this.#eventBytes) ||
       this.#eventBytes + deltaBytes <= this.#queue.share.maxEventBytes;
@@ -259,7 +292,8 @@ export class Output implements ResponsePermit {
   }
 
   /**
-   * Declares that the response reads from a read view, which ends with the request. See
+   * Registers this response as a reader of a point-in-time view of the store, so that it can be evicted if
+   * such views retain too much old data. `close` is called when the request closes. See
    * `ResponsePool.limitViews`.
    */
   holdView(close: () => void): void {
@@ -280,8 +314,8 @@ export class Output implements ResponsePermit {
   }
 
   /**
-   * A body whose next chunk is read once the previous one has been sent. It ends when `read` returns none or
-   * fails.
+   * Creates a response body that calls `read` for the next chunk once the previous one has been sent, and
+   * charges each chunk while it is unsent. The body ends when `read` returns undefined or rejects.
    */
   stream(read: () => Promise<Uint8Array | undefined>): AsyncIterable<Uint8Array> {
     // A hand-written iterator, because a generator would retain the previous chunk while it waits for the
@@ -329,7 +363,10 @@ export class Output implements ResponsePermit {
     if (this.#isEventStream) account.eventBytes = account.bytes;
   }
 
-  /** Created on demand, since most responses are small. */
+  /**
+   * Returns this request's account in the response pool. It is created on demand, since most responses are
+   * small and need none.
+   */
   #getAccount(): Account {
     if (this.#account !== undefined) return this.#account;
     const account = this.#account = new Account(this.#queue.share, this);

@@ -1,6 +1,6 @@
 /**
- * A 2 MB protobuf message can hold a million fields, which would take a second to decode, so they are counted
- * first.
+ * Counts the fields of a protobuf message before it is decoded. A 2 MB message can hold a million fields,
+ * which would take a second to decode.
  *
  * @module
  */
@@ -8,11 +8,11 @@ import { type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 
 /**
- * Counts fields and list items at all levels, until there are more than `maxCount`. Returns Infinity beyond
- * `maxDepth`.
+ * Counts the fields and list items of an encoded protobuf message at all levels, and stops once there are
+ * more than `maxCount`. Returns Infinity if the nesting exceeds `maxDepth`.
  *
- * The library ignores wire types and lets a field overrun its parent. Both throw here, so that it cannot find
- * fields that were not counted.
+ * The protobuf library ignores wire types and lets a field overrun its parent. This function throws in both
+ * cases, so that the library cannot decode fields that were not counted.
  */
 export function countFields(
   schema: DescMessage,
