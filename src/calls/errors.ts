@@ -30,17 +30,20 @@ export type ClientErrorCode =
   | "slowConsumer";
 
 /**
- * The facts that a message is built from. Not part of the stable API.
+ * The parts that an error's message is built from. Not part of the stable API.
  *
- * An error keeps them apart so that another message can be built from them. For example, an operation that
- * stopped partway reports the problem of its last write, but must not say that nothing was changed.
+ * An error keeps the parts separate so that another message can be built from them. For example, an operation
+ * that stopped partway reports the problem of its last write, but must not say that nothing was changed.
  */
 export interface MessageParts {
   /** What had already taken effect, such as "deleting 250 messages". */
   readonly done?: string;
   /** What went wrong. */
   readonly problem: string;
-  /** Says that the request had no effect. It is left out if `done` is set. */
+  /**
+   * Selects a phrase which says that the request had no effect, such as "nothing was changed". The phrase is
+   * left out if `done` is set.
+   */
   readonly denial?: "nothingChanged" | "nothingWritten";
   /** What to do about the problem. */
   readonly advice?: string;
@@ -106,7 +109,8 @@ export abstract class ClientError extends DraftyError {
   }
 
   /**
-   * The message without the operation that was put before it, for a program whose users do not know its code.
+   * The message without the prefix that names the failed method, such as "put(): ". It suits a program whose
+   * users do not know its source code.
    */
   get detail(): string {
     return formatMessage(this.#parts);
@@ -226,7 +230,10 @@ export class FailedPreconditionError extends ClientError {
   override readonly code = "failedPrecondition";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
-  /** Also true for a leadership transfer whose target was instructed to campaign and may still win. */
+  /**
+   * Whether the request may have taken effect despite the error. Besides an operation that stopped partway,
+   * this is true for a leadership transfer whose target was instructed to campaign and may still win.
+   */
   declare readonly mayHaveTakenEffect: boolean;
 
   /** `message` must be a single line. */
@@ -326,7 +333,7 @@ export class LeaseLostError extends ClientError {
   override readonly code = "leaseLost";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
-  /** Always true, because a write that this aborts may already have been sent. */
+  /** Always true, because a write that is aborted with this error may already have been sent. */
   override readonly mayHaveTakenEffect = true;
 }
 
@@ -341,7 +348,7 @@ export class ClaimLostError extends ClientError {
   override readonly code = "claimLost";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
-  /** Always true, because a write that this aborts may already have been sent. */
+  /** Always true, because a write that is aborted with this error may already have been sent. */
   override readonly mayHaveTakenEffect = true;
 }
 
@@ -358,7 +365,10 @@ export class CompactedError extends ClientError {
   /** From a read or the start of a watch in history: the oldest readable revision. */
   readonly revision: number | undefined;
 
-  /** `point` becomes `version` or `revision`. `problem` replaces the first half of the message. */
+  /**
+   * A string `point` becomes `version`, and a number becomes `revision`. `problem` replaces the default
+   * description of what was compacted.
+   */
   constructor(point: string | number, problem?: string | MessageParts) {
     const defaults = typeof point === "number"
       ? {
@@ -433,7 +443,10 @@ export function clientClosed(): ClientClosedError {
   return new ClientClosedError("the client was closed");
 }
 
-/** "Connection refused (os error 111)" → "connection refused". */
+/**
+ * Formats an error for use inside another message: its first line, with a lowercase initial and without the
+ * OS error number. "Connection refused (os error 111)" becomes "connection refused".
+ */
 export function formatCause(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   const plain = text.replace(/ \(os error \d+\)/, "").split("\n")[0] ?? "";

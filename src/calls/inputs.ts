@@ -37,7 +37,10 @@ export function checkedBytes(what: string, data: Uint8Array | string, maxBytes: 
   return bytes;
 }
 
-/** Cached, because an application passes the same name in every call. */
+/**
+ * The latest result of `checkedMachine()` for a state machine name. It is cached because an application
+ * passes the same name in every call.
+ */
 let lastMachine: MachineField = {};
 
 /** Returns the request field that selects a state machine. Without a name, any state machine matches. */
@@ -58,9 +61,15 @@ export function checkedLine(line: string): string {
 }
 
 const encoder = new TextEncoder();
-/** Up to this many characters, a loop is faster than the encoder. */
+/**
+ * An ASCII string of up to this many characters is encoded with a loop, which at that length is faster than
+ * `TextEncoder`.
+ */
 const MAX_SHORT_STRING_LENGTH = 128;
-/** Suits an arena because encoded strings live only until their request completes. */
+/**
+ * The memory into which short ASCII strings are encoded. An arena suits them because they live only until
+ * their request completes.
+ */
 const arena = new ByteArena(64 * 1024);
 
 /** Encodes a string as UTF-8. `what` names it in errors. */
@@ -78,7 +87,10 @@ export function toBytes(data: Uint8Array | string, what: string): Uint8Array {
   return encodeShortAscii(data) ?? encoder.encode(data);
 }
 
-/** An array from another realm (a test runner's sandbox, an iframe) fails `instanceof`. */
+/**
+ * Whether the value is a `Uint8Array`, including one from another realm (a test runner's sandbox, an iframe),
+ * which fails `instanceof`.
+ */
 export function isBytes(data: unknown): data is Uint8Array {
   return data instanceof Uint8Array ||
     (ArrayBuffer.isView(data) && Object.prototype.toString.call(data) === "[object Uint8Array]");

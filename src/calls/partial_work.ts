@@ -11,9 +11,10 @@ import { ClientError, CompactedError, type MessageParts } from "./errors.ts";
 type ErrorClass = new (message: MessageParts, reason: string) => ClientError;
 
 /**
- * The error for an operation that failed after some of its writes had succeeded. It has the class, code and
- * reason of the failed request's error, which becomes its `cause`. That one is not modified, since other
- * calls may share it.
+ * Returns the error for an operation that failed after some of its writes had succeeded. The new error has
+ * the class, code and reason of `error`, the failed request's error, which becomes its `cause`. `error`
+ * itself is not modified, since other calls may share it. If `error` is not a `ClientError`, or already has
+ * `mayHaveTakenEffect` set, it is returned unchanged.
  *
  * @param done what has taken effect, such as "deleting 250 messages"
  */

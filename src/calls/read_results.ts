@@ -10,7 +10,8 @@ export interface ReadAge {
   /** The read reflects the log up to and including this index. */
   readonly appliedIndex: number;
   /**
-   * The read includes every write acknowledged more than this many ms before the call. Undefined if unknown.
+   * An upper bound on the read's staleness: the read includes every write acknowledged more than this many ms
+   * before the call. Undefined if unknown.
    */
   readonly ageMs: number | undefined;
 }

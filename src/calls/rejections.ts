@@ -43,7 +43,10 @@ export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], stri
     `a transaction can compare the keys of a large range ${MAX_COMPARISONS_PER_KEY} times, and keep a key's value once; remove the repetitions`,
 };
 
-/** Says which mutation was rejected only if the caller sent several. */
+/**
+ * Creates the error for a write that the store has rejected. The message says which mutation was rejected
+ * only if the caller sent several.
+ */
 export function toRejectedError(
   { rejection, mutation }: Pick<AtomicResult, "rejection" | "mutation">,
   mutationCount = 1,

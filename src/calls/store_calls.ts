@@ -41,7 +41,7 @@ export interface RangePage {
   /** The index of the range in the request. */
   readonly range: number;
   readonly entries: readonly StoredEntry[];
-  /** The running total of keys in the range. */
+  /** The number of keys counted in the range so far, up to and including this page. */
   readonly count: number;
   /** Whether the limit truncated the range. */
   readonly hasMore: boolean;
@@ -58,8 +58,8 @@ export interface SubmitOptions extends CallOptions {
   /** Skips the queue of writes that wait for the session's window. For keepalives. */
   readonly urgent?: boolean;
   /**
-   * Makes this the only write of the session with this id (16 bytes), so that any client of the identity can
-   * retry it.
+   * A 16-byte client id for a session of which this is the only write. Any client with the same identity can
+   * then retry the write with this id, and it is applied only once.
    */
   readonly requestId?: Uint8Array | undefined;
 }
@@ -84,7 +84,10 @@ export interface WatchResponse {
   readonly progressVersion: number;
 }
 
-/** The first byte of everything but a plain put, which starts with its nonzero key length. */
+/**
+ * The first byte of every encoded command and query, except for a plain put, which starts with its nonzero
+ * key length.
+ */
 const COMMAND_MARKER = 0;
 
 const MAX_CONCURRENT_READS = 100;
@@ -113,7 +116,8 @@ export abstract class StoreCalls {
   ): AsyncGenerator<QueryResult, void>;
 
   /**
-   * Commits a transaction exactly once. Only a client has locks, so `RpcCalls` handles the `fence` option.
+   * Commits a transaction exactly once. This base method does not implement the `fence` option: only a client
+   * has locks, so its subclass `RpcCalls` does.
    */
   write(atomic: Atomic, options?: SubmitOptions & WriteOptions): Promise<WriteResult> {
     return this.command("atomic", atomic, options);
@@ -232,12 +236,18 @@ export function encodeQuery<Name extends keyof StoreQueries>(
   return encodeRequest(number, STORE_QUERIES[name].schema as unknown as Codec<typeof fields>, fields).slice();
 }
 
-/** Shared, because allocating a buffer per write would cost more than the encoding. */
+/**
+ * The buffer in which commands and queries are encoded. It is shared, because allocating a buffer per write
+ * would cost more than the encoding.
+ */
 const WRITER = new ByteWriter();
-/** For commands, which are short-lived. A watch's query would pin a whole arena block. */
+/**
+ * The memory into which encoded commands are copied, which suits them because they are short-lived. Queries
+ * do not use it, because a watch's long-lived query would pin a whole arena block.
+ */
 const ARENA = new ByteArena();
 
-/** Valid until the next call. */
+/** Encodes a command or query into a shared buffer. The result is valid until the next call. */
 function encodeRequest<T>(opcode: number, codec: Codec<T>, fields: T): Uint8Array {
   WRITER.reset();
   WRITER.u8(COMMAND_MARKER);
@@ -250,7 +260,10 @@ function encodeRequest<T>(opcode: number, codec: Codec<T>, fields: T): Uint8Arra
   return WRITER.view();
 }
 
-/** A change with the entry that it replaced. One that comes from a read has its own version. */
+/**
+ * A change to a watched key, optionally with the `previous` entry that it replaced. A change that comes from
+ * a read of the watched keys, rather than from the subscription, has its own `version`.
+ */
 export type WatchChange = WatchEvents["changes"][number] & {
   readonly version?: number;
   readonly previous?: HistoryEntry | undefined;

@@ -7,7 +7,9 @@
 import type { ReadAge } from "./read_results.ts";
 import { RequestError } from "./errors.ts";
 
-/** "any" marks an option whose value is validated where it is used. */
+/**
+ * The type that an option's value must have. "any" marks an option whose value is validated where it is used.
+ */
 type OptionType = "any" | "boolean" | "string" | "function" | "AbortSignal";
 
 /** The options that a call accepts. The compiler keeps a schema in step with its interface. */
@@ -15,7 +17,10 @@ export type OptionSchema<Options = Record<string, unknown>> = {
   readonly [Name in keyof Required<Options>]: OptionType;
 };
 
-/** Names from other key-value clients that are too different from ours to be matched by spelling. */
+/**
+ * Maps option names from other key-value clients to drafty's, for "did you mean" suggestions. These names are
+ * too different from drafty's to be matched by spelling.
+ */
 const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]])[] = [
   [/^(ttl|expir|[ep]x$|maxage|lease)/, ["ttlMs", "expireIn"]],
   [/^(start|from|gte)/, ["start", "after"]],
@@ -87,13 +92,19 @@ export function describeType(value: unknown): string {
   return typeof value === "object" ? value.constructor?.name ?? "object" : typeof value;
 }
 
-/** Checks the shape, because a signal from another realm (a test runner's sandbox) fails `instanceof`. */
+/**
+ * Whether the value is an `AbortSignal`. Checks the shape, because a signal from another realm (a test
+ * runner's sandbox) fails `instanceof`.
+ */
 export function isSignal(value: unknown): value is AbortSignal {
   const signal = value as AbortSignal | undefined;
   return typeof signal?.addEventListener === "function" && typeof signal.aborted === "boolean";
 }
 
-/** A Promise, a Date or an instance with only private fields has no keys, and must not pass for `{}`. */
+/**
+ * Whether the value can be an options object: a plain object, or a class instance with enumerable keys. A
+ * Promise, a Date or an instance with only private fields has no keys, and must not pass for `{}`.
+ */
 function isOptionsObject(value: unknown): value is Record<string, unknown> {
   if (Object.prototype.toString.call(value) !== "[object Object]") return false;
   const prototype = Object.getPrototypeOf(value);
@@ -152,12 +163,18 @@ export interface ReadOptions extends CallOptions {
 export const CALL_OPTIONS: OptionSchema<CallOptions> = { timeoutMs: "any", signal: "AbortSignal" };
 export const WRITE_OPTIONS: OptionSchema<WriteOptions> = { ...CALL_OPTIONS, fence: "any" };
 
-/** Also true for `fence: undefined`, so that a failed `tryLock()` cannot turn into an unfenced write. */
+/**
+ * Whether the options have a `fence` property. This is also true for `fence: undefined`, so that a failed
+ * `tryLock()` cannot turn into an unfenced write.
+ */
 export function isFenced(options: WriteOptions | undefined): options is WriteOptions {
   return options !== undefined && "fence" in options;
 }
 
-/** Drops a call's own options, so that the rest can be passed to the layer below. */
+/**
+ * Returns only `timeoutMs` and `signal`, without the options that are specific to one method, so that the
+ * result can be passed to the layer below.
+ */
 export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOptions {
   return { timeoutMs, signal };
 }
@@ -176,7 +193,10 @@ export function checkInteger(name: string, value: number, min: number, max = Num
   throw new RequestError(`${name} must be an integer from ${min} to ${max}, got ${formatValue(value)}`);
 }
 
-/** A TTL with jitter is rarely an integer. Anything but a number is returned unchanged, to be rejected. */
+/**
+ * Rounds a number up to an integer, since a TTL with jitter is rarely one. Anything but a number is returned
+ * unchanged, for the caller's validation to reject.
+ */
 export function roundUp(value: number): number {
   return typeof value === "number" ? Math.ceil(value) : value;
 }

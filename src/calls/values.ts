@@ -20,18 +20,25 @@ export interface EncodedValue {
 }
 
 /**
- * Strings are stored as UTF-8, bytes unchanged, and anything else as JSON. In a database, everything but
- * bytes is V8-serialized, as in Deno KV. A `KvU64` is stored as a 64-bit counter.
+ * A value that can be written to a key. Strings are stored as UTF-8, bytes and an `EncodedValue` unchanged,
+ * and anything else as JSON. In a database other than "etcd", strings and structured data are V8-serialized
+ * instead, as in Deno KV. A `KvU64` is stored as a 64-bit counter.
  */
 export type Value = string | Uint8Array | EncodedValue | number | boolean | null | object;
 
 /** How text and structured data are stored: as UTF-8 and JSON in "bytes", or as JavaScript values in "v8". */
 export type DataEncoding = "bytes" | "v8";
 
-/** A job is a JavaScript value in every database, so that its handler need not parse it. */
+/**
+ * The encoding of queue messages other than byte arrays. A job is stored as a JavaScript value in every
+ * database, so that its handler need not parse it.
+ */
 export const JOB_ENCODING: DataEncoding = "v8";
 
-/** Plain and etcd keys hold what curl and etcdctl can read, and other databases what Deno KV can. */
+/**
+ * Returns the encoding in which a database stores text and structured data. Plain and etcd keys use "bytes",
+ * which curl and etcdctl can read, and other databases use "v8", which Deno KV can read.
+ */
 export function defaultEncoding(database: string): DataEncoding {
   return hasPlainKeys(database) ? "bytes" : "v8";
 }
@@ -68,12 +75,15 @@ function isEncodedValue(value: Value): value is EncodedValue {
     ArrayBuffer.isView(value.value) && ENCODINGS.has(value.encoding);
 }
 
-/** The inverse of `Entry.text`. */
+/** Encodes a string as a stored value, in UTF-8 or in V8's format. The inverse of `Entry.text`. */
 export function encodeText(encoding: DataEncoding, text: string): EncodedValue {
   return { value: checkedValue(encoding === "v8" ? encodeV8(text) : text), encoding };
 }
 
-/** The inverse of `Entry.json()`. */
+/**
+ * Serializes structured data as a stored value, in JSON for "bytes" or in V8's format. The inverse of
+ * `Entry.json()`.
+ */
 export function encodeData(encoding: DataEncoding, value: unknown): EncodedValue {
   let serialized: string | Uint8Array | undefined;
   try {
@@ -90,7 +100,9 @@ export function encodeData(encoding: DataEncoding, value: unknown): EncodedValue
 }
 
 /**
- * Like {@linkcode encodeData} for a result of `JSON.parse`, which needs no checks. A node can interrupt it.
+ * Like {@linkcode encodeData}, for a result of `JSON.parse`, which needs no check that it is serializable.
+ * This is a generator, so that a node can spread the conversion of a large value over several event loop
+ * iterations.
  */
 export function* encodeParsedJson(encoding: DataEncoding, json: unknown): Sliced<EncodedValue> {
   if (encoding === "bytes") return encodeText(encoding, JSON.stringify(json));

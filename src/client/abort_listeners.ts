@@ -13,7 +13,8 @@ interface ListenerGroup {
 const groups = new WeakMap<AbortSignal, ListenerGroup>();
 
 /**
- * Calls `listener`, which must not throw, on a future abort. Returns an idempotent function that removes it.
+ * Calls `listener`, which must not throw, when `signal` is aborted, unless the signal is aborted already.
+ * Returns an idempotent function that removes the listener.
  */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal === undefined || signal.aborted) return () => {};
@@ -29,9 +30,10 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 }
 
 /**
- * Like `AbortSignal.any`, but detachable. With the built-in, a long-lived source retains something of every
- * signal that was derived from it on Node 20, and Deno before 2.8 can collect a derived signal that is still
- * in use.
+ * Returns a signal that is aborted when any of `sources` is, and a `detach` function that stops listening to
+ * the sources. `AbortSignal.any` would not do: on Node 20, a long-lived source retains memory for every
+ * signal that was derived from it, and Deno before 2.8 can garbage-collect a derived signal that is still in
+ * use.
  */
 export function combineSignals(
   sources: readonly (AbortSignal | undefined)[],

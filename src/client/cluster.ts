@@ -45,7 +45,7 @@ export interface ClusterStatus {
   readonly clusterUid: string;
   /** The id of the node that responded. */
   readonly node: number;
-  /** The drafty version that it runs. */
+  /** The drafty version that the responding node runs. */
   readonly version: string;
   /** The leader's node id, if the node knows one. */
   readonly leader: number | undefined;

@@ -1,6 +1,7 @@
 /**
- * An async generator queues `return()` behind a pending `next()`, which for a watch may never settle. Stream
- * adapters such as `Readable.from` cancel in exactly that state.
+ * Lets an async iterator be stopped while a `next()` is pending. An async generator queues `return()` behind
+ * a pending `next()`, which for a watch may never settle. Stream adapters such as `Readable.from` cancel in
+ * exactly that state.
  *
  * @module
  */

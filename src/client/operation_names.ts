@@ -11,8 +11,9 @@ import { interruptible } from "./interruptible.ts";
 import type { TimeSlice } from "./store/time_slice.ts";
 
 /**
- * Adds the operation to a client error, and returns the error. A `put()` that fails inside `elect()` keeps
- * its name.
+ * Sets the `operation` of a `ClientError`, prefixes its message with that name, and returns the error. An
+ * error that already has an operation keeps it, as when a `put()` fails inside `elect()`. A `LeaseLostError`
+ * or `ClaimLostError` is returned unchanged.
  */
 export function nameError(operation: string, error: unknown): unknown {
   if (!(error instanceof ClientError) || error.operation !== undefined) return error;
@@ -37,7 +38,10 @@ export function formatCall({ operation, name }: BackgroundCall): string {
   return `${operation}(${typeof name === "string" ? JSON.stringify(name) : ""})`;
 }
 
-/** Runs the body of a method that returns a promise. */
+/**
+ * Runs the body of a public method that returns a promise. An error from the body goes through `nameError()`,
+ * which labels most client errors with `operation`, the method's name, as in "get(): timed out".
+ */
 export async function runAs<Result>(operation: string, body: () => Promise<Result>): Promise<Result> {
   try {
     return await body();
@@ -46,7 +50,10 @@ export async function runAs<Result>(operation: string, body: () => Promise<Resul
   }
 }
 
-/** Runs the body of a method that only checks its arguments and returns a handle. */
+/**
+ * Runs the body of a synchronous public method, such as one that returns a handle. An error from the body
+ * goes through `nameError()`, which labels most client errors with `operation`, the method's name.
+ */
 export function runSyncAs<Result>(operation: string, body: () => Result): Result {
   try {
     return body();
@@ -56,8 +63,10 @@ export function runSyncAs<Result>(operation: string, body: () => Result): Result
 }
 
 /**
- * Runs the body of a method that returns a generator, and names that generator's errors too. The result
- * pauses whenever the time slice is over, and passes each item through `convert`.
+ * Runs the body of a public method that returns a generator. An error from the body or from its generator
+ * goes through `nameError()`, which labels most client errors with `operation`, the method's name. The
+ * returned generator passes each item through `convert`, and lets the event loop run whenever the time slice
+ * is over.
  */
 export function iterateAs<Item>(
   operation: string,

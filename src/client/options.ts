@@ -33,8 +33,8 @@ import { runtimePlatform } from "./transport/runtimes.ts";
 import { checkedTls, tlsPlatform } from "./transport/tls.ts";
 
 /**
- * Literal addresses and "localhost" only: any other name, such as 127.example.com, may resolve to another
- * host.
+ * Matches the hosts that are certain to be loopback: literal loopback addresses and "localhost". Any other
+ * name, such as 127.example.com, may resolve to another host.
  */
 const LOOPBACK = /^(localhost|::1|(0:){7}1|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3})$/i;
 
@@ -55,8 +55,8 @@ export interface ClientOptions {
   /** The access token. It is sent only to `servers` and to the members that they report. */
   readonly token?: string | CredentialProvider<string> | undefined;
   /**
-   * The timeout per request, including retries. A write's restarts when an earlier one succeeds. Default:
-   * 5,000.
+   * The timeout per request, including retries. The timeout of a write restarts when an earlier write
+   * succeeds. Default: 5,000.
    */
   readonly timeoutMs?: number | undefined;
   /**
@@ -79,8 +79,9 @@ export interface ClientOptions {
    */
   readonly insecure?: boolean | undefined;
   /**
-   * Which nodes serve reads. "any" is also linearizable: followers check with the leader. It prefers the
-   * nodes that are clearly nearer, and spreads reads among equals. Default: "leader".
+   * Which nodes serve reads. "any" is also linearizable, because followers check with the leader. With "any",
+   * the client prefers the nodes that are clearly nearer, and spreads reads among equally near ones. Default:
+   * "leader".
    */
   readonly readFrom?: "leader" | "any" | undefined;
   /** Called when the client follows a redirect to the leader. */
@@ -91,7 +92,10 @@ export interface ClientOptions {
 
 /** The options of a state machine command or query. */
 export interface StateMachineCallOptions extends CallOptions {
-  /** The expected state machine's name. If set, any other one rejects the call with reason `otherMachine`. */
+  /**
+   * The name of the state machine that the call is meant for. If the cluster runs a different one, the call
+   * is rejected with reason `otherMachine`. By default, the name is not checked.
+   */
   readonly machine?: string | undefined;
 }
 
@@ -168,7 +172,11 @@ export function checkedOptions(options: ClientOptions) {
   };
 }
 
-/** The client core never awaits, so a token provider is called as part of connecting. */
+/**
+ * Adapts the `token` option to the client core, which never awaits. If the token comes from a provider
+ * function, the returned platform calls the provider as part of connecting, and the returned `token` function
+ * reads the latest result synchronously.
+ */
 function withToken(
   platform: ClientPlatform,
   token: ClientOptions["token"],
@@ -197,7 +205,10 @@ function checkedCluster({ id = "", uid = "" }: { readonly id?: string; readonly 
   );
 }
 
-/** The error does not show the token, because errors are logged. */
+/**
+ * Returns the token, or throws a `RequestError` if it is malformed. The error does not show the token,
+ * because errors are logged.
+ */
 function checkedToken(token: string | undefined): string | undefined {
   if (token === undefined) return undefined;
   if (typeof token !== "string") throw new RequestError(`token must be a string, got ${describeKind(token)}`);

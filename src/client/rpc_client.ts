@@ -260,7 +260,10 @@ export class RpcClient {
     return interruptible(iterate(), () => void batches?.return());
   }
 
-  /** Like `subscribe()`, without the cost of a generator. */
+  /**
+   * Opens a subscription, like `subscribe()`, and passes each response through `decode`. It returns a plain
+   * async iterator, which avoids the cost of a generator.
+   */
   openSubscription<Item>(
     query: Uint8Array | string,
     options: StateMachineCallOptions & StreamOptions | undefined,
@@ -401,9 +404,9 @@ export class RpcClient {
   }
 
   /**
-   * A compare-and-swap on the membership, so that a delayed attempt cannot undo a later change. A retry can
-   * be rejected because an earlier attempt succeeded, so if the outcome is unknown, check the resulting
-   * membership.
+   * Changes the membership with a compare-and-swap, so that a delayed attempt cannot undo a later change. A
+   * retry can be rejected because an earlier attempt succeeded. So if the outcome is unknown, this reads the
+   * membership again, and asks `isDone` whether the member's entry shows the change.
    */
   async #changeMembers(
     fields: Omit<ClientRequestOf<"ChangeMembersRequest">, "type">,

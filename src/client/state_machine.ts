@@ -47,7 +47,10 @@ export interface StateMachineClient {
   subscribe(query: Uint8Array | string, options?: StateMachineCallOptions): AsyncGenerator<EventBatch, void>;
 }
 
-/** The results of `rpc` are views of buffers that hold other responses, so the application gets copies. */
+/**
+ * Creates `client.stateMachine`. The application gets copies of all result bytes, because the results of
+ * `rpc` are views of buffers that also hold other responses.
+ */
 export function createStateMachineClient(rpc: RpcClient, timeSlice: TimeSlice): StateMachineClient {
   return {
     submit: (command, options) =>

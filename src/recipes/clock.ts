@@ -11,7 +11,10 @@ export interface Clock {
   sleep(durationMs: number, signal: AbortSignal | undefined): Promise<void>;
 }
 
-/** It does not use `node:timers`, because the playground runs the discovery recipe in a browser. */
+/**
+ * The real clock, based on `Date.now()` and `setTimeout`. It does not use `node:timers`, because the
+ * playground runs the discovery recipe in a browser.
+ */
 export const SYSTEM_CLOCK: Clock = {
   now: () => Date.now(),
   sleep: (durationMs, signal) =>

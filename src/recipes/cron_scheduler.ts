@@ -14,7 +14,7 @@ import { checkOptionNames } from "./options.ts";
 export interface Schedule {
   /** Identifies the schedule, and names the queue that gets a `{ dueAt }` job for each run. */
   name: string;
-  /** Such as "30 3 * * *". With six fields, the first is the second. */
+  /** The cron expression, such as "30 3 * * *". If it has six fields, the first gives the seconds. */
   pattern: string;
   /** Such as "Europe/Berlin" or "UTC". */
   timeZone: string;

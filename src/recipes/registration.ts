@@ -15,7 +15,7 @@ const CHECK_INTERVAL_MS = 1_000;
 export interface Registration {
   /** Unique to this process, such as `services/api/${crypto.randomUUID()}`. */
   key: string;
-  /** What the others need to know, such as an address. */
+  /** The key's value: what other processes need to know about this one, such as its address. */
   value: string;
   /** Abort it to deregister. Without it, the key stays until its lease expires after the client is closed. */
   signal?: AbortSignal;
@@ -68,7 +68,10 @@ export async function keepRegistered(
   }
 }
 
-/** An outage, a session evicted during one, a full disk or store, or a lease that has just expired. */
+/**
+ * Whether registering can succeed later despite this error: an outage, a session evicted during an outage, a
+ * full disk or store, or a lease that has just expired.
+ */
 function canRetry(error: unknown): error is ClientError {
   if (!(error instanceof ClientError)) return false;
   const isOutage = error.fault === "cluster" || error.fault === "machine" || error.code === "sessionLost";

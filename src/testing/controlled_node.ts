@@ -28,7 +28,7 @@ export class TestClusterError extends DraftyError {
 
 export interface ControlledNode {
   readonly process: NodeProcess;
-  /** Only one call may be in flight. */
+  /** Sends a command to the node's process, and resolves to its result. Only one call may be in flight. */
   call<Result = void>(command: "findPorts" | "block" | "start", ...args: unknown[]): Promise<Result>;
 }
 
@@ -63,7 +63,10 @@ export async function spawnNode(
   };
 }
 
-/** The source is next to this file, except in the npm package, where the server is installed separately. */
+/**
+ * Returns the Deno executable and the arguments that run a test node's script. The script is in the same
+ * source tree as this file, except in the npm package, where the server is installed separately.
+ */
 async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   const url: string | undefined = import.meta.url; // undefined in CommonJS
   if (url?.endsWith(".ts")) {

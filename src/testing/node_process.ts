@@ -20,9 +20,9 @@ export interface Launch {
 }
 
 export interface Exit {
-  /** Not 0 if a signal ended the process. */
+  /** The exit code. It is not 0 if a signal ended the process. */
   readonly code: number;
-  /** Such as `code 1` or `SIGKILL`. */
+  /** How the process ended, such as `code 1` or `SIGKILL`. */
   readonly reason: string;
 }
 
@@ -31,7 +31,7 @@ interface Child {
   readonly stdout: AsyncIterable<Uint8Array>;
   readonly stderr: AsyncIterable<Uint8Array>;
   readonly exited: Promise<Exit>;
-  /** These do nothing once the process has exited. */
+  /** Writes to the process's stdin. Like `signal()`, this does nothing once the process has exited. */
   write(text: string): void;
   signal(signal: Signal): void;
 }
@@ -67,7 +67,7 @@ export class NodeProcess {
     return this.#recentLines;
   }
 
-  /** Undefined if the node is not running. */
+  /** Resolves when the node's current process has exited. Undefined if the node is not running. */
   get exited(): Promise<Exit> | undefined {
     return this.#running?.exited;
   }

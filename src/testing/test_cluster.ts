@@ -13,7 +13,10 @@ const HOST = "127.0.0.1";
 const MAX_NODES = 7;
 const TIMEOUT_MS = 30_000;
 const POLL_INTERVAL_MS = 10;
-/** A parallel test can take a free port before the node binds it. */
+/**
+ * How many times starting the cluster is attempted when a port turns out to be in use. A parallel test can
+ * take a free port before the node binds it.
+ */
 const MAX_START_ATTEMPTS = 5;
 
 /** Options for {@linkcode startTestCluster}. */
@@ -99,7 +102,10 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
 
 class ProcessCluster implements TestCluster {
   readonly #directory: string;
-  /** Unique, so that a parallel test's node on a killed node's port is never mistaken for it. */
+  /**
+   * The cluster's name. It is unique, so that if a parallel test's node takes over a killed node's port, it
+   * is not mistaken for the killed node.
+   */
   readonly #clusterId: string;
   readonly #log: TestClusterOptions["log"];
   readonly #processes = new Map<number, ControlledNode>();
@@ -209,7 +215,10 @@ class ProcessCluster implements TestCluster {
     return this.close();
   }
 
-  /** Changes run one at a time. Otherwise a restart that overlaps `close()` would leave a process behind. */
+  /**
+   * Validates the node ids, and runs a change to the cluster, such as a kill or a restart, after all earlier
+   * changes have finished. Otherwise a restart that overlaps `close()` would leave a process behind.
+   */
   async #change(ids: readonly number[], run: () => Promise<void>): Promise<void> {
     this.#requireOpen();
     for (const id of ids) checkInteger("node id", id, 1, this.#addresses.length);
@@ -245,7 +254,10 @@ class ProcessCluster implements TestCluster {
   }
 }
 
-/** A node cannot vote until it has joined, so killing the leader any earlier could cost the quorum. */
+/**
+ * Waits until the node at this client port has joined the cluster as a leader or follower. A node cannot vote
+ * until it has joined, so killing the leader any earlier could cost the quorum.
+ */
 async function waitUntilJoined(port: number): Promise<void> {
   const client = new RpcClient({ servers: [{ host: HOST, port }], timeoutMs: TIMEOUT_MS });
   try {

@@ -12,10 +12,16 @@ import {
 import { RejectedError } from "../errors.ts";
 import { REJECTION_MESSAGES } from "../rejections.ts";
 
-/** etcd's limits. */
+/**
+ * The maximum number of operations in one branch of an etcd transaction, and of its comparisons. This is
+ * etcd's limit.
+ */
 export const MAX_BRANCH_OPERATIONS = 128;
 export const MAX_TTL_SECONDS = 9_000_000_000;
-/** A sort cannot be sliced. */
+/**
+ * The maximum number of keys that an etcd request can have sorted by anything other than the key. The limit
+ * exists because a node cannot split a sort across event loop iterations.
+ */
 export const MAX_SORTED_KEYS = 50_000;
 export const MAX_SORTED_VALUE_BYTES = 4 * 1024 * 1024;
 
@@ -43,7 +49,10 @@ export function historyError(reason: HistoryReason, actual?: number): RejectedEr
   return new RejectedError(MESSAGES[reason] + (actual === undefined ? "" : ` (got ${actual})`), reason);
 }
 
-/** Starts a read of the current state again if compaction overtakes it. */
+/**
+ * Runs `read`, a read of the current state, and starts it again if the revision that it was reading is
+ * compacted meanwhile. Makes at most `attempts` attempts.
+ */
 export function retryIfCompacted<Result>(read: () => Promise<Result>, attempts = 3): Promise<Result> {
   return read().catch((error) => {
     if (attempts === 1 || !isRejection(error, "compacted")) throw error;

@@ -28,7 +28,11 @@ const RESULT: Pick<Codec<HistoryResult>, "read"> = {
   },
 };
 
-/** A request that the store rejects throws a `RejectedError` with a `HistoryReason`. */
+/**
+ * Sends the commands and queries that configure, inspect and compact one database's history. A request that
+ * the store rejects throws a `RejectedError` with a `HistoryReason`, except that reading a compacted revision
+ * throws a `CompactedError`.
+ */
 export class HistoryClient {
   readonly #calls: StoreCalls;
   readonly #database: string;

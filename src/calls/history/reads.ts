@@ -32,19 +32,22 @@ export interface GetOptions extends ReadOptions {
   readonly at?: PointInTime | undefined;
 }
 
-/** Has at most one field. With none, it means the current state. */
+/**
+ * A validated point in time: a store version or a database revision, never both. With neither field, it means
+ * the current state.
+ */
 export interface ParsedPoint {
   readonly version?: number;
   readonly revision?: number;
 }
 
 export interface PastPage {
-  /** A watch after this version misses no later change. */
+  /** The store version that the page reflects. A watch after this version misses no later change. */
   readonly version: number;
   readonly entries: readonly HistoryEntry[];
   /** For a key's history, when each entry was written, if that is known. */
   readonly times: readonly (Date | undefined)[];
-  /** Only valid if the range selects the count. */
+  /** The number of keys in the range. Only valid if the range was read with `select: "count"`. */
   readonly count: number;
   readonly hasMore: boolean;
 }
@@ -104,7 +107,10 @@ export async function readPast(
   return decodePastPages(await calls.query("readHistory", toPastRead(database, range, at), options), at);
 }
 
-/** Joins one or more pages, and throws if the point cannot be read. */
+/**
+ * Decodes the pages of a history read and joins them into one. Throws if the point `at` cannot be read, for
+ * example because it has been compacted.
+ */
 export function decodePastPages({ results, appliedIndex }: QueryResult, at: ParsedPoint): PastPage {
   const pages = results.map((page) => decodeResult(HISTORY_PAGE, page));
   const { status, revision, compactedRevision = 1, nextVersion, count, hasMore } = pages.at(-1) ??
@@ -149,7 +155,9 @@ export async function findWatchStart(
   return (await readPast(calls, database, range, after, options)).version;
 }
 
-/** For a watch that starts after a version that the cluster has not reached. */
+/**
+ * Creates the error for a watch whose version the cluster has not reached, as after a restore from backup.
+ */
 export function aheadError(version: number, currentVersion: number): CompactedError {
   const own = formatVersionstamp(version);
   const current = formatVersionstamp(currentVersion);

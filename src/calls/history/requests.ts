@@ -18,7 +18,10 @@ export const EMPTY: Uint8Array = new Uint8Array();
 
 export interface KeySpan {
   readonly key: Uint8Array;
-  /** Exclusive. Empty selects only `key`, and a single zero byte selects all keys from `key` on. */
+  /**
+   * The end of the range, exclusive. Empty selects only `key`, and a single zero byte selects all keys from
+   * `key` on.
+   */
   readonly rangeEnd?: Uint8Array;
 }
 
@@ -44,7 +47,7 @@ export interface RangeResponse<Kv = HistoryEntry> {
 }
 
 export interface WatchRequest extends KeySpan {
-  /** Inclusive. By default the watch starts after the current revision. */
+  /** The first revision to deliver, inclusive. By default the watch starts after the current revision. */
   readonly startRevision?: number;
   readonly prevKv?: boolean;
   readonly noPut?: boolean;
@@ -72,12 +75,18 @@ export function toKeyRange({ key, rangeEnd = EMPTY }: KeySpan): KeyRange {
   return { from, before: compareBytes(rangeEnd, from) < 0 ? from : checkKey(rangeEnd, MAX_KEY_BYTES + 1) };
 }
 
-/** Fits one of etcd's signed 64-bit numbers into a varint. */
+/**
+ * Clamps one of etcd's signed 64-bit numbers to the non-negative safe integers, so that it fits into a
+ * varint.
+ */
 export function toUnsigned(value = 0): number {
   return Math.min(Math.max(value, 0), Number.MAX_SAFE_INTEGER);
 }
 
-/** Reads in key order, whatever `sortTarget` is. */
+/**
+ * Converts an etcd range request to the store's history query. The query reads in key order, whatever
+ * `sortTarget` is.
+ */
 export function toHistoryRead(
   database: string,
   request: RangeRequest,
@@ -102,7 +111,10 @@ export function toHistoryRead(
   };
 }
 
-/** Unlike a read, a watch may have an empty key, but not an empty range. */
+/**
+ * Converts the keys of an etcd watch request to a key range. Unlike a read, a watch may have an empty key,
+ * but not an empty range.
+ */
 export function toWatchedRange({ key, rangeEnd }: KeySpan): KeyRange {
   const range = toKeyRange({ key: key.length > 0 ? key : Uint8Array.of(0), rangeEnd });
   if (compareBytes(range.from, range.before) === 0) throw historyError("emptyRange");

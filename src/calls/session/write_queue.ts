@@ -16,7 +16,10 @@ export interface QueuedWrite {
   readonly deadlineMs: number;
   /** Urgent writes are dequeued first. */
   readonly urgent: boolean;
-  /** Called after the deadline, possibly more than once. */
+  /**
+   * Fails the write because it has timed out in the queue. Called after the deadline, possibly more than
+   * once.
+   */
   expire(): void;
 }
 

@@ -9,12 +9,15 @@
  */
 import { type QueueClock, type QueuedWrite, WriteQueue } from "./write_queue.ts";
 
-/** The maximum distance between the newest sequence number and the contiguous finished prefix. */
+/**
+ * The size of the window in writes: how far the newest sequence number may be ahead of the number up to which
+ * all writes have finished.
+ */
 const MAX_SPAN = 1_024;
 /**
- * The bytes in flight are limited to about one second of throughput, within these bounds. Beyond that, only
- * urgent writes start. Reads and lease renewals share the connection, and would time out behind a longer
- * backlog.
+ * The lower bound of the limit on the bytes of writes in flight. Between this and `MAX_BYTES`, the limit is
+ * about one second of throughput, and beyond the limit only urgent writes start. Reads and lease renewals
+ * share the connection, and would time out behind a longer backlog.
  */
 const MIN_BYTES = 4 * 1024 * 1024;
 const MAX_BYTES = 16 * 1024 * 1024;
@@ -26,7 +29,10 @@ export interface WriteSession {
   readonly acknowledgedUpTo: number;
 }
 
-/** `start` is called exactly once, even after `expire`. */
+/**
+ * A write as its session's window sees it. The window calls `start` exactly once, when it assigns the write's
+ * sequence number, even if the write has already expired.
+ */
 export interface SessionWrite extends QueuedWrite {
   readonly sizeBytes: number;
   start(session: WriteSession): void;

@@ -12,7 +12,8 @@ import type { KvEnqueueOptions } from "./types.ts";
 const MAX_INTERVALS = 5;
 
 /**
- * Returns a function that builds the mutation, because Deno reports invalid keys and sizes only on commit.
+ * Validates the options of an `enqueue()` and serializes its message. Returns a function that builds the
+ * mutation at commit time, because Deno reports invalid keys and sizes only on commit.
  */
 export function prepareEnqueue(
   database: string,
@@ -52,7 +53,10 @@ export function prepareEnqueue(
   };
 }
 
-/** Leaves other types for `createEnqueue` to reject. */
+/**
+ * Drops the fractional part of a duration. A value that is not a number is returned unchanged, for
+ * `createEnqueue` to reject.
+ */
 function truncate(ms: number): number {
   return typeof ms === "number" ? Math.trunc(ms) : ms;
 }

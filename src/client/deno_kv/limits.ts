@@ -6,7 +6,10 @@
 import type { Check, Mutation } from "../../../packraft/mod.ts";
 
 const MAX_WRITTEN_KEY_BYTES = 2_048;
-/** Deno allows one byte more for the end of a range. */
+/**
+ * The maximum size of an encoded key in a read. Deno allows one byte more than in a write, for the end of a
+ * range.
+ */
 const MAX_READ_KEY_BYTES = MAX_WRITTEN_KEY_BYTES + 1;
 const MAX_VALUE_BYTES = 65_536;
 const MAX_RANGES = 10;

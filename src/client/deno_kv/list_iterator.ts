@@ -39,7 +39,9 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
   readonly #isReverse: boolean;
   #selection: Selection | undefined;
   #cursor: string | undefined;
-  /** Fetched but not yet yielded, in reverse order. */
+  /**
+   * The entries that have been fetched but not yet yielded. They are in reverse order, so the next is last.
+   */
   #batch: StoredEntry[] = [];
   #isLastBatch = false;
   #count = 0;
@@ -60,8 +62,8 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
   }
 
   /**
-   * Pass this to `list()` with the same selector to resume. Empty once the range is exhausted. Throws before
-   * the first iteration.
+   * The position after the latest entry. To resume there, pass the cursor to `list()` with the same selector.
+   * Empty once the range is exhausted. Throws before the first iteration, unless `list()` was given a cursor.
    */
   get cursor(): string {
     if (this.#cursor === undefined) throw new Error("Cannot get cursor before first iteration");

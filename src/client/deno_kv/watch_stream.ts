@@ -60,7 +60,10 @@ export function watchEntries(
   return stream;
 }
 
-/** Retries transient errors until the signal is aborted. */
+/**
+ * Yields the entries of all watched keys, initially and after changes. Retries transient errors until the
+ * signal is aborted.
+ */
 async function* watchStates(
   calls: RpcCalls,
   { database, keys, isRaw }: WatchedKeys,

@@ -16,10 +16,16 @@ import {
   UnreachableError,
 } from "../../calls/mod.ts";
 
-/** An attempt that has been pending this long says more about a delay than the failures before it. */
+/**
+ * Once an attempt has been pending for this long, the wait itself is reported as the cause of a delay,
+ * instead of the failures that preceded the attempt.
+ */
 export const SIGNIFICANT_WAIT_MS = 500;
 
-/** After this long without a failed attempt, the cluster may have recovered unnoticed. */
+/**
+ * An outage counts as over after this long without a failed attempt, since the cluster may have recovered
+ * unnoticed.
+ */
 const OUTAGE_GAP_MS = 5_000;
 
 interface AttemptError {
@@ -45,7 +51,7 @@ interface AttemptError {
 }
 
 export interface FailureSummary {
-  /** For people, with addresses. */
+  /** A human-readable account of the failures, with the servers' addresses. */
   readonly description: string;
   /** Identifies each server's failure, so that a change of cause can be noticed. */
   readonly causes: readonly string[];
@@ -54,7 +60,10 @@ export interface FailureSummary {
 export class AttemptErrors {
   readonly #byServer = new Map<string, AttemptError>();
   #outageStartMs = 0;
-  /** The latest attempt of the outage. */
+  /**
+   * When the latest failed attempt of the current outage was recorded. -Infinity once an attempt has found a
+   * node that can serve requests.
+   */
   #outageLastMs = -Infinity;
 
   /** Records a failed attempt, or clears the server's entry after a successful one. */
@@ -66,7 +75,10 @@ export class AttemptErrors {
     this.#outageLastMs = isNotLeader(attempt) ? nowMs : -Infinity;
   }
 
-  /** For how long no attempt has found a node that can serve it. */
+  /**
+   * How long the current outage has lasted, that is, for how long no attempt has found a node that can serve
+   * requests. 0 if there is no outage.
+   */
   outageMs(nowMs: number): number {
     return nowMs - this.#outageLastMs > OUTAGE_GAP_MS ? 0 : nowMs - this.#outageStartMs;
   }
@@ -188,7 +200,10 @@ function identifyCause({ kind, text, reason = "", isSilent }: AttemptError): str
   return text.replaceAll(/[\d.]+/g, "");
 }
 
-/** " (127.0.0.1:9001: connection refused, 127.0.0.1:9002: no leader)" */
+/**
+ * Formats each server's failure as a suffix for an error message, such as " (127.0.0.1:9001: connection
+ * refused, 127.0.0.1:9002: no leader)". Empty if there are no failures.
+ */
 function formatAttemptErrors(
   attemptErrors: readonly (readonly [server: string, failure: AttemptError])[],
 ): string {

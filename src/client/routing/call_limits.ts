@@ -8,7 +8,7 @@ import { type CallOptions, isSignal } from "../../calls/mod.ts";
 import { checkedTimeout } from "../options.ts";
 
 export interface CallLimits {
-  /** On the platform's monotonic clock. */
+  /** When the call times out, on the platform's monotonic clock. */
   readonly deadlineMs: number;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -17,8 +17,9 @@ export interface CallLimits {
 }
 
 /**
- * The time shared by the calls of one synchronous run, which advances until the run ends. No response can
- * arrive while a loop is issuing 100,000 writes, so the timeouts of all of them start with the last one.
+ * The start time shared by all calls that are made in one synchronous run of code. It advances until the run
+ * ends: no response can arrive while a loop is issuing 100,000 writes, so the timeouts of all those writes
+ * start with the last one.
  */
 export interface BurstTime {
   nowMs: number;
@@ -42,20 +43,27 @@ export class BurstLimits implements CallLimits {
   }
 }
 
-/** A symbol, so that it is not among the options that an application can pass. */
+/**
+ * The key of an internal option that gives several requests the same start time, and so one deadline. It is a
+ * symbol, so that it is not among the options that an application can pass.
+ */
 const CALL_START = Symbol("call start");
 
 type RequestOptions = CallOptions & { readonly [CALL_START]?: BurstTime };
 
 /**
- * The options for the requests of a call that sends several in a row, such as a purge. The call's own
- * `timeoutMs` then bounds them together. Without one, each gets the client's default.
+ * Returns the options for each request of a call that sends several in a row, such as a purge. If the call
+ * has its own `timeoutMs`, all its requests share one deadline, counted from `nowMs`. Otherwise each request
+ * gets the client's default timeout.
  */
 export function shareTimeout(nowMs: number, { timeoutMs, signal }: CallOptions = {}): RequestOptions {
   return timeoutMs === undefined ? { signal } : { timeoutMs, signal, [CALL_START]: { nowMs } };
 }
 
-/** Throws the signal's reason if it is already aborted. */
+/**
+ * Returns the deadline and signal of a call. `timeoutMs` is the client's default, which `options` can
+ * override. Throws the signal's reason if the signal is already aborted.
+ */
 export function createCallLimits(start: BurstTime, timeoutMs: number, options: RequestOptions): CallLimits {
   const { signal } = options;
   signal?.throwIfAborted();

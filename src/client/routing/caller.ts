@@ -27,11 +27,16 @@ export interface CallerOptions extends ServersOptions {
   readonly timeoutMs: number;
   readonly onRedirect: RoutingState["onRedirect"];
   readonly onRetry?: RoutingState["onRetry"];
-  /** Called with the reason when calls are pending and none has succeeded for 2 s, and then every 10 s. */
+  /**
+   * Called with a description of the delay when calls are pending and none has succeeded for 2 s, and then
+   * every 10 s.
+   */
   readonly onWaiting?: ((reason: string) => void) | undefined;
   /** Whether reads that any node can serve start at the first server, instead of a random one. */
   readonly prefersFirstServer?: boolean;
-  /** Lets the simulator inject a mutant. */
+  /**
+   * Replaces the `RetryPolicy` class, so that the simulator can inject a deliberately faulty one (a mutant).
+   */
   readonly Policy?: typeof RetryPolicy;
 }
 
@@ -40,9 +45,12 @@ export class Caller {
   readonly #options: CallerOptions;
   readonly #shared: RoutingState;
   readonly #probe: ServerProbe;
-  /** Shared by the calls without options that start in the same event loop iteration, often hundreds. */
+  /**
+   * The cached limits that are shared by the calls without options that start in the same event loop
+   * iteration. There are often hundreds of such calls.
+   */
   #limits: BurstLimits | undefined;
-  /** The unsent puts of the current iteration. */
+  /** The puts of the current event loop iteration that are waiting to be sent as one request. */
   #batch: PutBatch<CallHandler> | undefined;
 
   constructor(options: CallerOptions) {
@@ -135,7 +143,7 @@ export class Caller {
     return this.#shared.search.leader;
   }
 
-  /** The next request for the leader goes to this server first. */
+  /** Takes `server` to be the leader, so that the next request for the leader goes there first. */
   expectLeaderAt(server: Route): void {
     this.#shared.search.found(server);
   }
@@ -170,7 +178,8 @@ export class Caller {
   };
 
   /**
-   * The fast path. Returns false if nothing was sent; a `RetryingCall` then sends it or reports the error.
+   * Makes one attempt at the known leader, without creating any retry state. Returns false if nothing was
+   * sent; the caller must then send the request another way, ultimately through a `RetryingCall`.
    */
   #sendToLeader(
     request: ClientRequest,
@@ -202,7 +211,11 @@ export class Caller {
     this.#createRetryingCall({ request, limits, handler }, servers).resume(server, outcome);
   }
 
-  /** Starts at `chosen`, otherwise at the leader if the request prefers it, otherwise in server order. */
+  /**
+   * Starts a call with retries. The first attempt goes to `chosen` if given, otherwise to the known leader if
+   * the request prefers the leader. Failing that, it goes to the first server in the usual order, or to one
+   * that has responded to a ping.
+   */
   #startRetrying(call: Call, chosen?: ServerAddress): void {
     const { search } = this.#shared;
     // Any node can serve a subscription, but prefer the leader, to which a connection is already open.

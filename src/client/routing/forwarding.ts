@@ -12,11 +12,15 @@ import type { Attempt } from "./retry_policy.ts";
 import { NO_DEADLINE, type Servers } from "./servers.ts";
 
 /**
- * A known address that fails has usually crashed, and forwarding to it would only add load during the
- * election. It must keep failing for this long.
+ * How long a leader's address that is configured, or has responded before, must keep failing before the
+ * client asks another node to forward the connection. Such a leader has usually crashed, and forwarding to it
+ * would only add load during the election.
  */
 const FAILOVER_GRACE_MS = 1_000;
-/** The minimum interval between attempts to find a better route. */
+/**
+ * The minimum interval between attempts to find a better route: pinging a forwarded node directly, or
+ * reconnecting through a load balancer.
+ */
 const PROBE_INTERVAL_MS = 1_000;
 
 export class Forwarding {
@@ -26,7 +30,10 @@ export class Forwarding {
   /** The addresses that are configured or have responded. */
   readonly #known: Set<string>;
   readonly #failingSinceMs = new Map<string, number>();
-  /** Once forwarding was necessary, the next leader's address is not worth a connect timeout. */
+  /**
+   * Whether to use forwarding right away for a leader address that is not configured and has never responded.
+   * Once forwarding has been necessary, the next leader's address is not worth a connect timeout.
+   */
   #isPreferred = false;
   #probeAtMs = -Infinity;
   #reconnectAtMs: number | undefined;
@@ -38,7 +45,10 @@ export class Forwarding {
     this.#search = search;
   }
 
-  /** Records an attempt, and returns it as the retry policy should see it. */
+  /**
+   * Records whether `server` was reachable, and returns the attempt as the retry policy should see it. In
+   * particular, a redirect gets the `route` by which to follow it: direct or forwarded.
+   */
   review(server: Route, attempt: Attempt): Attempt {
     const name = formatServerAddress(server);
     const response = attempt.kind === "responded" ? attempt.response : undefined;
@@ -103,7 +113,11 @@ export class Forwarding {
     return route;
   }
 
-  /** A load balancer may have picked a partitioned node, and picks again only for a new connection. */
+  /**
+   * Closes the idle connection to the only configured server, at most about once a second, after a "no
+   * leader" response. That address may be a load balancer that has picked a partitioned node, and picks again
+   * only for a new connection.
+   */
   #maybeReconnect(server: Route): void {
     const nowMs = this.#servers.cachedNowMs;
     this.#reconnectAtMs ??= nowMs + PROBE_INTERVAL_MS;

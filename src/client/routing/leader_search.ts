@@ -67,7 +67,11 @@ export class LeaderSearch<Request extends LeaderRequest = LeaderRequest> {
     if (this.#waiterListener?.(request) === true) this.#waiterListener = undefined;
   }
 
-  /** Calls `listener` for each current and future waiter, until it returns true or is replaced. */
+  /**
+   * Calls `listener` for each request that is waiting, or later starts waiting, for `searcher` to find the
+   * leader, until the listener returns true or is replaced. Does nothing unless `searcher` is the request
+   * that is searching.
+   */
   onWaiter(searcher: Request, listener: (waiting: Request) => boolean): void {
     if (this.#searcher !== searcher) return;
     this.#waiterListener = undefined;
@@ -97,8 +101,9 @@ export class LeaderSearch<Request extends LeaderRequest = LeaderRequest> {
   }
 
   /**
-   * Wakes and returns the request with the latest deadline, since the oldest is about to time out too. Also
-   * wakes expired and aborted requests so that they can fail.
+   * Wakes and returns the waiting request that takes over the search. That is the one with the latest
+   * deadline, since the oldest is about to time out too. Also wakes expired and aborted requests so that they
+   * can fail.
    */
   #wakeSuccessor(nowMs: number): Request | undefined {
     let successor: Request | undefined;

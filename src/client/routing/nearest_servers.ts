@@ -24,20 +24,29 @@ import { NO_DEADLINE, type Servers } from "./servers.ts";
 
 const PING_INTERVAL_MS = 1_000;
 /**
- * The shortest of this many pings is the current response time. One alone may have met a pause, or a new
- * connection.
+ * A server's current response time is the shortest of this many latest pings. A single ping may have been
+ * delayed by a pause, or by opening a new connection.
  */
 const RECENT_PING_COUNT = 3;
-/** The shortest of this many is the distance, which load does not inflate. */
+/**
+ * How many ping times are kept per server. The shortest of them estimates the server's network distance,
+ * which load does not inflate.
+ */
 const KEPT_PING_COUNT = 30;
-/** A node that responds this much later than its distance explains is slow, and not just busy. */
+/**
+ * How much longer than its shortest kept ping a server's recent pings may take while it counts as merely
+ * busy. Any delay beyond this raises its best-case response time, and so can get it skipped.
+ */
 const TOLERATED_DELAY_MS = 25;
-/** A server is clearly worse than another if it takes this many times as long, plus the margin. */
+/**
+ * A server is skipped as clearly worse if its best-case response time exceeds the quickest server's current
+ * response time multiplied by this factor, plus `CLEAR_MARGIN_MS`.
+ */
 const CLEAR_FACTOR = 2;
 const CLEAR_MARGIN_MS = 0.5;
 /**
- * A read is late if it takes this many round trips to the farthest server, plus the margin. It needs at most
- * three.
+ * A read counts as late if it takes longer than this many round trips to the farthest server, plus
+ * `LATE_READ_MARGIN_MS`. A healthy read needs at most three round trips.
  */
 const LATE_READ_ROUND_TRIPS = 3;
 const LATE_READ_MARGIN_MS = 100;
@@ -45,15 +54,25 @@ const LATE_READ_MARGIN_MS = 100;
 const MAX_BAD_READS = 3;
 const AVOID_MS = 5_000;
 
-/** What is known about one server. Until there are enough pings, it is neither skipped nor preferred. */
+/**
+ * The ping times and read failures of one server, which decide whether it is chosen for reads. Until there
+ * are enough pings, their times cause the server to be neither skipped nor preferred.
+ */
 class ServerTimes {
-  /** Infinity while a ping is in flight. */
+  /** When the next ping is due. Infinity while a ping is in flight. */
   pingAtMs = -Infinity;
-  /** What a request to it takes now. */
+  /**
+   * The server's current response time: the shortest of its latest few pings. Infinity until there are enough
+   * pings, and after a failed ping.
+   */
   recentMs = Infinity;
-  /** What a request to it takes at best. */
+  /**
+   * The response time that the server can be expected to reach at best: its shortest kept ping, or `recentMs`
+   * less `TOLERATED_DELAY_MS` if that is longer. 0 until there are enough pings, and Infinity after a failed
+   * ping.
+   */
   bestCaseMs = 0;
-  /** The shortest of the kept pings. */
+  /** The server's shortest kept ping time, which estimates the network round trip without load. */
   distanceMs = 0;
   badReadCount = 0;
   avoidUntilMs = -Infinity;
@@ -69,7 +88,10 @@ class ServerTimes {
     this.bestCaseMs = Math.max(this.distanceMs, this.recentMs - TOLERATED_DELAY_MS);
   }
 
-  /** The server is skipped until it responds again. */
+  /**
+   * Records a failed ping. Until the server responds again, it is skipped in favor of servers whose pings
+   * succeed.
+   */
   recordFailure(nowMs: number): void {
     this.pingAtMs = nowMs + PING_INTERVAL_MS;
     this.recentMs = Infinity;
@@ -81,7 +103,8 @@ export class NearestServers {
   readonly #servers: Servers;
   readonly #platform: Pick<EventPlatform, "now" | "random">;
   /**
-   * Only the servers that have been chosen before, so that a client which reads once needs one connection.
+   * The measurements of each server. Only servers that have been chosen for a read are listed and pinged, so
+   * that a client which reads once needs only one connection.
    */
   readonly #times = new Map<ServerAddress, ServerTimes>();
 
@@ -90,7 +113,10 @@ export class NearestServers {
     this.#platform = platform;
   }
 
-  /** Returns one of `candidates`, which must not be empty, and pings those that are due. */
+  /**
+   * Chooses the server for a read from `candidates`, which must not be empty, preferring near ones. Also
+   * pings the candidates whose next ping is due.
+   */
   choose(candidates: readonly ServerAddress[]): ServerAddress {
     let quickestMs = Infinity;
     for (const server of candidates) {
@@ -111,7 +137,12 @@ export class NearestServers {
     return chosen;
   }
 
-  /** @param durationMs Infinity if the server has failed or rejected the read */
+  /**
+   * Records how long a read at `server` took, so that a server whose reads keep failing or being late can be
+   * avoided for a while.
+   *
+   * @param durationMs Infinity if the server has failed or rejected the read
+   */
   recordRead(server: ServerAddress, durationMs: number): void {
     const times = this.#times.get(server);
     if (times === undefined) return;
@@ -122,7 +153,11 @@ export class NearestServers {
     if (times.badReadCount >= MAX_BAD_READS) times.avoidUntilMs = this.#servers.cachedNowMs + AVOID_MS;
   }
 
-  /** If every server is bad, the fault lies elsewhere, such as in the query or the leader. */
+  /**
+   * Returns the servers to choose from, without those that are being avoided for late or failed reads: the
+   * rest of `nearest`, or failing that, the rest of `candidates`. If every server is being avoided, returns
+   * `nearest`, since the fault then lies elsewhere, such as in the query or the leader.
+   */
   #avoidBadReads(nearest: ServerAddress[], candidates: readonly ServerAddress[]): ServerAddress[] {
     const isGood = (server: ServerAddress) =>
       (this.#times.get(server)?.avoidUntilMs ?? -Infinity) <= this.#servers.cachedNowMs;

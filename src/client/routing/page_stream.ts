@@ -1,6 +1,6 @@
 /**
- * Iterates over a streamed response. It is not an async generator, because each generator that a watch event
- * passes through costs it several promises.
+ * Iterates over a streamed response. The iterator is not an async generator, because each generator that a
+ * watch event passes through costs several promises per event.
  *
  * @module
  */
@@ -14,16 +14,19 @@ import type { Caller } from "./caller.ts";
 /** A subscription fails with `SlowConsumerError` above this many unconsumed responses. */
 const MAX_BUFFERED_RESPONSES = 256;
 
-/** Only one `next()` may be pending at a time. */
+/** An async iterator over the pages of a streamed response. Only one `next()` may be pending at a time. */
 export interface ResponseStream<Item> extends AsyncIterable<Item, void> {
   next(): Promise<IteratorResult<Item, void>>;
   return(): Promise<IteratorResult<Item, void>>;
 }
 
-/** `serverIndex` selects the server to try first. */
+/** The options of a streamed request. `serverIndex` selects which of the configured servers to try first. */
 export type StreamOptions = CallOptions & { readonly serverIndex?: number };
 
-/** The first `next()` sends the request. `return()` cancels it, even while a `next()` is pending. */
+/**
+ * Iterates over the decoded pages of one streamed response. The first `next()` sends the request. `return()`
+ * cancels it, even while a `next()` is pending.
+ */
 export class PageStream<Item> implements ResponseStream<Item> {
   readonly #caller: Caller;
   readonly #request: ClientRequest;

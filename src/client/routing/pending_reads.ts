@@ -14,7 +14,10 @@ const RETRY_INTERVAL_MS = 20;
 export class PendingReads {
   readonly #platform: Timers;
   readonly #sleepers: Sleepers;
-  /** Undefined if the next read may retry immediately. */
+  /**
+   * Cancels the timer that wakes the next waiting read. Undefined if no timer is running, and so the next
+   * read may retry immediately.
+   */
   #cancelTimer: (() => void) | undefined;
 
   constructor(platform: Timers) {
@@ -28,7 +31,7 @@ export class PendingReads {
     if (this.#cancelTimer === undefined) this.#wakeNext();
   }
 
-  /** Called when a node serves reads again, or the client closes. */
+  /** Lets all waiting reads retry now. Called when a node serves reads again, or the client closes. */
   releaseAll(): void {
     if (this.#cancelTimer === undefined) return;
     this.#cancelTimer();

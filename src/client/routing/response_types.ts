@@ -30,8 +30,8 @@ const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["typ
 };
 
 /**
- * Any node serves a "local" request by itself. A read goes to the leader, unless it has a `mode` that says
- * otherwise.
+ * The kind of each request type, which decides where it is sent. Any node serves a "local" request by itself.
+ * A write goes to the leader, and so does a read, unless its `mode` says otherwise.
  */
 const REQUEST_KINDS: Readonly<Record<ClientRequest["type"], "local" | "read" | "write">> = {
   HelloRequest: "local",

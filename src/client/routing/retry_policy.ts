@@ -72,10 +72,14 @@ export function isNotLeader(attempt: Attempt): boolean {
     response.code === "shuttingDown" || response.code === "clusterMismatch";
 }
 
-/** Exceeds the size of any cluster. */
+/**
+ * The most redirects that a request follows without pausing. Beyond that, it ignores the redirect and moves
+ * on to the next configured server.
+ */
 const MAX_REDIRECTS_IN_A_ROW = 10;
 /**
- * A read moves on after this many "busy" responses. Not after the first, since the next node may be frozen.
+ * A request that any node can serve moves to the next server after this many "busy" responses. It does not
+ * move after the first, since the next node may be frozen.
  */
 const MAX_BUSY_RESPONSES = 4;
 const MIN_PAUSE_MS = 10;
@@ -96,7 +100,10 @@ export class RetryPolicy {
   #triedSincePause: ServerAddress[] = [];
   /** Servers that belong to another cluster. */
   readonly #foreignServers: ServerAddress[] = [];
-  /** What was found at each address that is not a client port. */
+  /**
+   * The error text for each address that has turned out not to be a client port, such as "this is an HTTP
+   * port".
+   */
   readonly #wrongPorts = new Map<string, string>();
   #redirectsInARow = 0;
   #busyCount = 0;
@@ -123,7 +130,10 @@ export class RetryPolicy {
     this.#random = random;
   }
 
-  /** If true, a failure leaves the outcome unknown. */
+  /**
+   * Whether the request is a write that one of its attempts may have applied. If so, a failure leaves the
+   * outcome unknown.
+   */
   get mayHaveTakenEffect(): boolean {
     return this.#mayHaveTakenEffect;
   }
@@ -201,7 +211,10 @@ export class RetryPolicy {
     }
   }
 
-  /** Tries the other servers before failing, since a single address may have been reassigned. */
+  /**
+   * Decides what to do after `server` has turned out to belong to another cluster. The request fails only
+   * once all configured servers have, since a single address may have been reassigned.
+   */
   #afterClusterMismatch(server: ServerAddress, message: string): Decision {
     if (!isAmong(server, this.#foreignServers)) this.#foreignServers.push(server);
     if (this.#servers.some((known) => !isAmong(known, this.#foreignServers))) return this.#next(server);

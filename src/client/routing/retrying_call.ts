@@ -26,7 +26,7 @@ import type { PendingReads } from "./pending_reads.ts";
  */
 const MIN_ATTEMPT_MS = 50;
 
-/** Exactly one of the methods is called, once. */
+/** Receives the result of a call. Exactly one of the methods is called, once. */
 export interface CallHandler {
   /** Receives all pages of one node's response. */
   onResponse(responses: readonly ClientResponse[]): void;
@@ -88,7 +88,7 @@ export class RetryingCall {
     this.#step(() => this.#decide(server, outcome));
   }
 
-  /** An exception in `step` fails the call. */
+  /** Runs one step of the call. If `step` throws, the call fails with that error. */
   #step(step: () => void): void {
     try {
       step();
@@ -97,7 +97,10 @@ export class RetryingCall {
     }
   }
 
-  /** Defers the handler, which may start another call or throw errors unrelated to this one. */
+  /**
+   * Ends the call, and schedules `notify`, which passes the result to the handler. The handler runs later
+   * because it may start another call, or throw errors that are unrelated to this call.
+   */
   #finish(notify: () => void): void {
     this.#shared.search.onRequestDone(this.#call);
     this.#shared.platform.soon(notify);
@@ -218,8 +221,10 @@ export class RetryingCall {
   }
 
   /**
-   * The leader may be slow or out of capacity for this request only. The search would then never finish and
-   * would block all other requests, so ping the likely leaders. Returns whether it did.
+   * Pings `servers`, which may be the leader, on behalf of `other`, a call that is waiting for this call to
+   * find the leader. Returns whether it pinged them. The leader may be slow or out of capacity for this
+   * request only, and without the pings the search would then never finish and would block all other
+   * requests.
    */
   #maybeProbeLeaders(servers: readonly ServerAddress[], other: Call): boolean {
     // `other` is waiting for this call to find the leader, and a successful ping would let it be sent. Keep
@@ -240,7 +245,10 @@ export class RetryingCall {
     return (this.#isForLeader ? this.#shared.search.leader : undefined) ?? server;
   }
 
-  /** Throws if the call has timed out or was aborted, or the client is closed. */
+  /**
+   * Returns the time left until the call's deadline. Throws if the call has timed out or was aborted, or the
+   * client is closed.
+   */
   #remainingMs(): number {
     const { servers, attemptErrors } = this.#shared;
     const { limits } = this.#call;
@@ -258,7 +266,10 @@ export class RetryingCall {
     return remainingMs;
   }
 
-  /** A brief attempt interrupted by the deadline does not overwrite an earlier, more informative error. */
+  /**
+   * Records the result of an attempt at `server`, for use in timeout errors. A brief attempt that the
+   * deadline interrupted does not overwrite an earlier, more informative error.
+   */
   #recordError(server: ServerAddress, attempt: Attempt): void {
     const { platform, attemptErrors } = this.#shared;
     const { limits } = this.#call;

@@ -20,13 +20,14 @@ import { NO_DEADLINE, type Servers } from "./servers.ts";
 /** The delay before an unresponsive server is probed again. */
 const PING_AFTER_MS = 1_000;
 /**
- * Longer for a follower that delays reads, because it responds to the ping whether or not it has caught up.
+ * The delay before a follower that was too slow to serve a read is probed again. It is longer than for an
+ * unresponsive server, because a follower responds to the ping whether or not it has caught up.
  */
 const LAGGING_PING_AFTER_MS = 10_000;
 
 interface UnresponsiveServer {
   readonly server: ServerAddress;
-  /** Infinity while a ping is in flight. */
+  /** When the server may next be pinged. Infinity while a ping is in flight. */
   pingAtMs: number;
 }
 
@@ -40,7 +41,10 @@ export class ServerOrder {
   readonly #unresponsive = new Map<string, UnresponsiveServer>();
   #responsive: readonly ServerAddress[];
   #hasResponse = false;
-  /** The target and source of the latest redirect, unless they have failed since. */
+  /**
+   * Where a leader search starts: the target and then the source of the latest redirect, unless they have
+   * failed since.
+   */
   #leaderHints: readonly ServerAddress[] = [];
 
   constructor(
@@ -92,7 +96,10 @@ export class ServerOrder {
     }
   }
 
-  /** For a read that any node can serve. See {@linkcode NearestServers.recordRead}. */
+  /**
+   * Records the duration of a read that any node can serve, which guides the choice of server for later
+   * reads. See {@linkcode NearestServers.recordRead}.
+   */
   recordRead(server: ServerAddress, durationMs: number): void {
     this.#nearest.recordRead(server, durationMs);
   }
@@ -130,7 +137,10 @@ export class ServerOrder {
     return this.#responsive.indexOf(this.#nearest.choose(this.#responsive));
   }
 
-  /** The index of the first responsive one among `servers`, or 0. */
+  /**
+   * Finds the first of `servers` that is responsive, and returns its index in `#responsive`. Returns 0 if
+   * there is none.
+   */
   #findIndex(servers: readonly ServerAddress[]): number {
     const indexes = servers.map((server) => this.#responsive.findIndex((one) => isSameServer(one, server)));
     return indexes.find((index) => index >= 0) ?? 0;

@@ -17,13 +17,19 @@ export class ServerProbe {
   readonly #configured: readonly ServerAddress[];
   readonly #order: ServerOrder;
   readonly #platform: Pick<EventPlatform, "after" | "now" | "soon">;
-  /** Below this timeout, an unresponsive minority could leave a call without one full attempt. */
+  /**
+   * A call needs a probe only if its timeout is shorter than this. With such a timeout, waiting out an
+   * unresponsive minority of the servers could leave too little time for one full attempt.
+   */
   readonly #thresholdMs: number;
   /** The calls that share the current probe, in arrival order. */
   readonly #waiting: ((found: ServerAddress | undefined) => void)[] = [];
-  /** The earliest deadline among them. */
+  /**
+   * When the current probe gives up: the earliest time limit among the calls that are waiting for it.
+   * Infinity if no probe is in progress.
+   */
   #untilMs = Infinity;
-  /** The server pinged most recently. */
+  /** The index, among the configured servers, of the server that was pinged most recently. */
   #index = 0;
   #cancelTimer: (() => void) | undefined;
 
@@ -34,7 +40,11 @@ export class ServerProbe {
     this.#platform = platform;
   }
 
-  /** During a probe, calls with long timeouts wait too, to preserve call order. */
+  /**
+   * Whether a call must wait for a probe before its first attempt: its timeout is short, and no server is
+   * known to respond. While a probe is in progress, calls with long timeouts wait too, to preserve call
+   * order.
+   */
   isNeededFor({ timeoutMs }: CallLimits): boolean {
     return this.#isInProgress || (this.#order.isUnverified && timeoutMs < this.#thresholdMs);
   }
@@ -66,7 +76,10 @@ export class ServerProbe {
     this.#order.ping(server, (response) => this.#platform.soon(() => resume(response !== undefined)));
   }
 
-  /** Divides the remaining time equally among the remaining servers. */
+  /**
+   * Restarts the timer that gives up on the current server and pings the next. The probe's remaining time is
+   * divided equally among the remaining servers.
+   */
   #resetTimer(): void {
     const remainingMs = Math.max(0, this.#untilMs - this.#platform.now());
     this.#cancelTimer?.();

@@ -12,7 +12,10 @@ import { type Deadline, fixedLimits, type WaitLimits } from "../transport/timeou
 import type { Page, PageQueue } from "../transport/page_queue.ts";
 import { formatServerAddress, type ServerAddress } from "../transport/platform.ts";
 
-/** New calls refresh a cached time older than this. A call can lose this much of its timeout. */
+/**
+ * A new call refreshes the cached current time if it is older than this. A call can therefore lose this much
+ * of its timeout.
+ */
 const MAX_CACHED_TIME_AGE_MS = 10;
 
 export const NO_DEADLINE: Deadline = { deadlineMs: Infinity };
@@ -28,13 +31,19 @@ export class Servers {
   /** The connections that serve one request each. */
   readonly #oneShots = new Set<Connection>();
   /**
-   * Per server, a one-shot connection whose request gave up before it was open. The next such request takes
-   * it over.
+   * Per server, a one-shot (single-request) connection that was still being opened when its request gave up.
+   * The next request that needs a one-shot connection to that server takes it over.
    */
   readonly #spares = new Map<string, Connection>();
-  /** How long the latest one-shot connection took to open. With slow DNS, each one needs that time again. */
+  /**
+   * How long the latest one-shot (single-request) connection took to open. This is added to the connect
+   * timeout of the next one, because with slow DNS each connection needs that time again.
+   */
   #oneShotConnectMs = 0;
-  /** Caches the latest lookup, which the next request almost always repeats. */
+  /**
+   * The pooled connection that was looked up last. It is cached because the next request almost always goes
+   * to the same server.
+   */
   #last: { readonly server: ServerAddress; readonly connection: Connection } | undefined;
   /** The addresses to which the token may be sent. */
   readonly #trusted: Set<string>;
@@ -50,13 +59,17 @@ export class Servers {
     return this.#isClosed;
   }
 
-  /** Cached per event loop iteration, because one socket read can trigger hundreds of requests. */
+  /**
+   * The current monotonic time. It is cached per event loop iteration, because one socket read can trigger
+   * hundreds of requests.
+   */
   get cachedNowMs(): number {
     return (this.#cachedTime ?? this.newCallTime()).nowMs;
   }
 
   /**
-   * The start time for a new call. The application may have blocked for seconds since the time was cached.
+   * Returns the start time for a new call, which all calls of this event loop iteration share. Refreshes the
+   * cached time if it is stale, since the application may have blocked for seconds after it was cached.
    */
   newCallTime(): BurstTime {
     const nowMs = this.#options.platform.now();
@@ -114,8 +127,10 @@ export class Servers {
   }
 
   /**
-   * A snapshot attempt may use all the remaining time, since failing over would only start another snapshot.
-   * It runs on a dedicated connection, verified with a ping, that other requests' timeouts cannot close.
+   * Asks `server` once to take a Raft snapshot, and calls `onDone` with the outcome. The attempt may use all
+   * of `remainingMs`, since failing over would only start another snapshot. It runs on a dedicated
+   * connection, which other requests' timeouts cannot close. If there are other servers to fail over to, a
+   * ping verifies the connection first.
    */
   attemptSnapshot(
     server: ServerAddress,
@@ -145,12 +160,18 @@ export class Servers {
     connection.send({ type: "PingRequest" }, limits, onPing);
   }
 
-  /** The token may be sent only to configured servers and to members reported by a trusted server. */
+  /**
+   * Whether the client may connect to `server`. A client with a token sends it only to configured servers and
+   * to members that a trusted server has reported. A client without a token trusts every address.
+   */
   isTrusted(server: ServerAddress): boolean {
     return this.#options.token === undefined || this.#trusted.has(formatServerAddress(server));
   }
 
-  /** Fetches the membership from `server` after it redirected to an unknown address. */
+  /**
+   * Fetches the membership from `server`, and trusts the members' addresses with the token from then on.
+   * Called after `server` has redirected to an address that is not trusted yet.
+   */
   learnMembers(server: ServerAddress, deadline: Deadline, onDone: () => void): void {
     this.attempt(server, { type: "StatusRequest", includeActivity: false }, deadline, (outcome) => {
       const response = outcome.kind === "responded" ? outcome.responses.at(-1) : undefined;
@@ -208,8 +229,10 @@ export class Servers {
   }
 
   /**
-   * A NAT or firewall that has dropped one idle connection has usually dropped them all. A call that fails
-   * over would wait a second at each of them, whereas reconnecting takes a few round trips.
+   * Closes the pooled connections that are idle and have received nothing lately. Called when one connection
+   * has fallen silent, because a NAT or firewall that has dropped one idle connection has usually dropped
+   * them all. A call that fails over would wait a second at each dead connection, whereas reconnecting takes
+   * a few round trips.
    */
   #closeDormant(): void {
     for (const connection of this.#connections.values()) {

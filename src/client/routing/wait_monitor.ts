@@ -5,7 +5,10 @@
  */
 import type { EventPlatform } from "../transport/event_platform.ts";
 
-/** Longer than an ordinary failover. */
+/**
+ * How long calls must be pending without any succeeding before that is first reported. It is longer than an
+ * ordinary failover.
+ */
 const WAIT_NOTICE_MS = 2_000;
 const REPEAT_MS = 10_000;
 
@@ -20,7 +23,11 @@ export class WaitMonitor {
     this.#report = report;
   }
 
-  /** Starts a wait, and returns the idempotent function that ends it. */
+  /**
+   * Records that a call is pending, and returns an idempotent function to call when it ends. Pass that
+   * function true if the call shows that the cluster is making progress, which restarts the delay before a
+   * report.
+   */
   start(): (isProgress: boolean) => void {
     if (this.#pendingCount++ === 0) this.#restart();
     let isDone = false;

@@ -59,7 +59,10 @@ export class PutBatch<Handler> {
     this.#puts.forEach((put, position) => visit(put, this.#handlers[position] as Handler, position));
   }
 
-  /** The outcome of one put. Undefined if it was not applied and must be resent alone to learn why. */
+  /**
+   * Extracts the outcome of the put at `position` from the outcome of the whole batch. Undefined if that put
+   * was not applied, and must be resent alone to learn why.
+   */
   outcomeAt(position: number, outcome: Outcome): Outcome | undefined {
     if (outcome.kind !== "responded") return outcome;
     const response = outcome.responses[0];

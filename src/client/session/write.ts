@@ -36,7 +36,7 @@ import type { EventPlatform } from "../transport/event_platform.ts";
 
 /** Builds the request and parses the response for one kind of write. `subject` is the key or command. */
 export interface WriteKind<Result> {
-  /** Whether it overtakes queued writes. */
+  /** Whether writes of this kind overtake the client's queued writes. */
   readonly urgent?: boolean;
   createRequest(
     session: WriteSession,
@@ -100,7 +100,10 @@ const NO_VALUE = new Uint8Array();
 
 type WriterPlatform = QueueClock & Pick<EventPlatform, "randomBytes">;
 
-/** The in-flight deadline. */
+/**
+ * The limits of a write that has been sent and has no timeout of its own. Its deadline restarts whenever the
+ * client's oldest pending write is acknowledged, so that a bulk load does not time out behind itself.
+ */
 class ProgressLimits implements CallLimits {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -126,7 +129,10 @@ export class Writer {
   readonly barriers = new WriteBarriers();
   /** When a write was last acknowledged. */
   acknowledgedMs = -Infinity;
-  /** When the oldest pending write was last acknowledged. */
+  /**
+   * When a write was last acknowledged while it was the oldest pending one. The default timeouts of the
+   * writes in flight restart from this time.
+   */
   progressMs = -Infinity;
   #window: WriteWindow | undefined;
   #extendedLimits: CallLimits | undefined;
@@ -148,7 +154,10 @@ export class Writer {
     return this.#window ??= new WriteWindow(this.#platform.randomBytes(CLIENT_ID_BYTES), this.#platform);
   }
 
-  /** Calls `send` once the current barriers are released. The write's timeout keeps running. */
+  /**
+   * Holds back a write, and calls `send` once the current write barriers are released, that is, once the
+   * client's new watches have started. The write's timeout keeps running.
+   */
   defer(write: SessionWrite, send: () => void): void {
     const cancelSend = this.barriers.defer(() => {
       cancelTimer();
@@ -169,7 +178,9 @@ export class Writer {
   }
 
   /**
-   * The limits of a write that leaves the queue. Equal limits share an object, which lets puts be batched.
+   * Returns the limits for a write that is leaving the queue to be sent. A write with its own timeout keeps
+   * its limits. For other writes, the deadline is extended as earlier writes are acknowledged, and
+   * consecutive writes with equal limits share one object, which lets puts be batched.
    */
   extendLimits(limits: CallLimits): CallLimits {
     if (limits.hasOwnTimeout) return limits;
@@ -181,19 +192,22 @@ export class Writer {
     return this.#extendedLimits = new ProgressLimits(base, this);
   }
 
-  /** A separate session on the same connections. */
+  /** Returns a writer for a separate session with this client id, on the same connections. */
   withClientId(clientId: Uint8Array): Writer {
     return new Writer(this.caller, clientId, this.#platform);
   }
 
-  /** Later writes get a new client id. */
+  /** Abandons the current session, so that later writes get a new random client id. */
   startSession(): void {
     this.#window = undefined;
   }
 }
 
 export class Write<Result> implements SessionWrite, CallHandler {
-  /** Stored because the caller may shrink its buffers after an abort. */
+  /**
+   * The size of the key or command, plus the value. It is stored rather than computed, because the caller may
+   * shrink its buffers after an abort.
+   */
   sizeBytes = 0;
   readonly #writer: Writer;
   readonly #kind: WriteKind<Result>;
@@ -321,8 +335,8 @@ export class WriteBarriers {
   }
 
   /**
-   * Calls `send` once all current barriers are released. Requires `isBlocking`. Returns a function that
-   * cancels it.
+   * Calls `send` once all current barriers are released. `isBlocking` must be true. Returns a function that
+   * cancels the call of `send`.
    */
   defer(send: () => void): () => void {
     const sends = this.#barriers.last?.sends.add(send);

@@ -152,8 +152,8 @@ export class Admin {
   }
 
   /**
-   * Lists the queues that have messages, workers or recent work. `database` is empty for the plain keys.
-   * Any token without a scope may call it.
+   * Lists the queues that have messages, workers or recent work. `database` is empty for a queue that belongs
+   * to no named database. Any token without a scope may call this method.
    *
    * @example
    * ```ts ignore

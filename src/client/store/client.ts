@@ -287,7 +287,10 @@ export class Client implements AsyncDisposable {
     return runAs("get", () => this.#get(key, options));
   }
 
-  /** Separate from `get()`, so that its errors can take the name of `update()`. */
+  /**
+   * Implements `get()`, but does not label errors with that method's name. `update()` also reads through this
+   * method, and labels the errors with its own name.
+   */
   async #get<T>(key: Key, options?: GetOptions): Promise<Entry<T> | undefined> {
     validateOptions(options, GET_OPTIONS);
     const checked = keyBytes(this.databaseName, key);
@@ -430,8 +433,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * With `text: true`, `change` receives the value as text, or undefined if the key does not exist, and
-   * returns the new text. Conflicts, expiry and errors are as for a JSON value.
+   * Replaces a text value with the result of `change`, using compare-and-swap. With `text: true`, `change`
+   * receives the value as text, or undefined if the key does not exist, and returns the new text. Conflicts,
+   * expiry and errors are as in the overload for JSON values.
    *
    * @example
    * ```ts ignore
@@ -527,7 +531,10 @@ export class Client implements AsyncDisposable {
    * ```
    */
   increment(key: Key, by?: number, options?: ExpiryOptions & WriteOptions): Promise<number>;
-  /** With a bigint, the counter has the range of a signed 64-bit integer. */
+  /**
+   * Adds a bigint to an integer, exactly once, and resolves to the new value. A counter that is created with
+   * a bigint has the range of a signed 64-bit integer.
+   */
   increment(key: Key, by: bigint, options?: ExpiryOptions & WriteOptions): Promise<bigint>;
   increment(
     key: Key,
@@ -913,7 +920,11 @@ export class Client implements AsyncDisposable {
     return readPast(this.#calls, this.databaseName, range, parsePoint("at", at), pickReadOptions(options));
   }
 
-  /** Does not name its errors, so that they get the name of the method that uses it, such as `put()`. */
+  /**
+   * Starts a transaction that checks the key's version against `expected`: null means that the key must not
+   * exist, and undefined means no check. The transaction does not label its errors, so that they get the name
+   * of the public method that uses it, such as `put()`.
+   */
   #atomicIf(key: Key, expected: string | null | undefined): AtomicOperation {
     const operation = new AtomicOperation(this.#calls, this.databaseName);
     return expected === undefined ? operation : operation.check(key, expected);

@@ -20,7 +20,10 @@ import {
 export interface Grant {
   /** Identifies this acquisition to the cluster. */
   readonly fence: Fence;
-  /** A `RenewingLease`, which cannot be imported here without a cycle. */
+  /**
+   * The lease that backs the lock. It is a `RenewingLease`, a class that cannot be imported here without a
+   * cycle.
+   */
   readonly lease: {
     readonly signal: AbortSignal;
     readonly isAlive: boolean;
@@ -32,7 +35,10 @@ export interface Grant {
 
 /** The locks that can fence the writes of one client. */
 export class Fences {
-  /** By `Lock`. Another client's lock is not accepted, because two clusters can issue the same token. */
+  /**
+   * The grant of each `Lock` that this client has acquired. Another client's lock is not accepted as a fence,
+   * because two clusters can issue the same fencing token.
+   */
   readonly #grants = new WeakMap<object, Grant>();
 
   add(lock: object, grant: Grant): void {
@@ -60,7 +66,10 @@ export class Fences {
   }
 }
 
-/** If the lock was lost, the `cause` is its abort reason, so that `elect()` recognizes its own lock. */
+/**
+ * Creates the error for a fenced write whose lock is not held. If the lock was lost, the error's `cause` is
+ * the lock's abort reason, so that `elect()` recognizes the loss of its own lock.
+ */
 export function lockNotHeld({ lease }: Grant): RejectedError {
   const error = toRejectedError({ rejection: "lockNotHeld", mutation: 0 });
   if (lease.isLost) error.cause = lease.signal.reason;

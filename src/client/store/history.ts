@@ -24,7 +24,10 @@ import type { RpcCalls } from "./rpc_calls.ts";
 import { toWatchEvent, type WatchEvent } from "./watch.ts";
 import { nameError, runAs } from "../operation_names.ts";
 
-/** Even a page of the largest values stays within the size limit of a response. */
+/**
+ * How many changes of a key `history.changes()` fetches per request. Even a page of the largest values stays
+ * within the size limit of a response.
+ */
 const PAGE_SIZE = 256;
 const ENABLE_OPTIONS: OptionSchema<HistoryRetention & CallOptions> = {
   maxAgeMs: "any",
@@ -40,8 +43,8 @@ export interface HistoryRetention {
   /** How many past revisions are kept. Initially off. */
   readonly maxRevisions: number;
   /**
-   * The part of the storage quota that old values may use. Those of the last ten minutes may use more, and
-   * all give way to writes that need the space. Initially 25.
+   * The percentage of the storage quota that old values may use. Old values from the last ten minutes may use
+   * more, and all old values give way to writes that need the space. Initially 25.
    */
   readonly maxQuotaPercent: number;
 }

@@ -34,7 +34,10 @@ const RENEWALS_PER_TTL = 3;
  * The client considers a lease lost after this fraction of its TTL, to allow for clock drift and late timers.
  */
 const SAFE_TTL_FRACTION = 0.85;
-/** Shorter than `REVOKE_WAIT_MS`, because the caller has already been cancelled or has timed out. */
+/**
+ * How long `abandon()` waits for the lease to be revoked. It is shorter than `REVOKE_WAIT_MS`, because the
+ * caller has already been cancelled or has timed out.
+ */
 const ABANDON_WAIT_MS = 1_000;
 
 /**
@@ -71,7 +74,10 @@ export interface Lease extends AsyncDisposable {
   revoke(): Promise<void>;
 }
 
-/** What a lease is for, and the call that asked for it, which names it in the log. */
+/**
+ * Whether a lease backs a lock, and the call that requested the lease. Log lines about the lease name that
+ * call.
+ */
 interface LeasePurpose {
   readonly isOfLock: boolean;
   readonly call: BackgroundCall;
@@ -103,7 +109,10 @@ export class RenewingLease implements Lease {
     return RenewingLease.#grant(calls, { isOfLock: false, call: { operation: "lease" } }, options);
   }
 
-  /** The lease of a lock has no local deadline until `enforceDeadline()`. */
+  /**
+   * Grants the lease for a lock. Until `enforceDeadline()` is called, late renewals do not make the client
+   * consider this lease lost, so that a waiter keeps its place in the lock's queue.
+   */
   static grantForLock(calls: RpcCalls, call: BackgroundCall, options: LeaseOptions): Promise<RenewingLease> {
     return RenewingLease.#grant(calls, { isOfLock: true, call }, options);
   }
@@ -142,7 +151,7 @@ export class RenewingLease implements Lease {
     return this.#stopped.signal;
   }
 
-  /** Whether it has ended other than by `revoke()`. */
+  /** Whether the lease has been lost, that is, has ended other than by `revoke()` or `abandon()`. */
   get isLost(): boolean {
     return this.signal.reason instanceof LeaseLostError;
   }
@@ -162,8 +171,9 @@ export class RenewingLease implements Lease {
   }
 
   /**
-   * Starts enforcing the local deadline. Renews first if asked to, or if less time is left than a renewal may
-   * take. Rejects with a `RejectedError` if that finds the lease gone.
+   * Makes the client consider the lease lost, from now on, as soon as it may have expired. Renews the lease
+   * first if `mustRenew` is set, or if less than half the TTL is left. Rejects with a `RejectedError` if that
+   * renewal finds the lease gone.
    */
   async enforceDeadline(options: CallOptions, mustRenew = false): Promise<void> {
     if (mustRenew || this.#validUntilMs - this.#calls.platform.now() < this.ttlMs / 2) {
@@ -181,15 +191,16 @@ export class RenewingLease implements Lease {
   }
 
   /**
-   * Has `close()` revoke the lease, which would otherwise keep its place in a lock's queue until it expires.
+   * Registers the lease to be revoked when the client is closed. Otherwise the lease would keep its place in
+   * a lock's queue until it expired.
    */
   revokeOnClose(): void {
     this.#calls.leasesToRevokeOnClose.set(this.id, this.#revokeCall);
   }
 
   /**
-   * Revokes the lease of a lock that the application never got. No write relies on it, so it may overtake
-   * them.
+   * Revokes the lease of a lock that the application never got. No write relies on this lease, so the
+   * revocation may overtake the client's queued writes.
    */
   abandon(): Promise<void> {
     return this.#revoke(ABANDON_WAIT_MS, true);
@@ -211,8 +222,9 @@ export class RenewingLease implements Lease {
   }
 
   /**
-   * Like validity, intervals are measured from the request. Otherwise a slow response would leave no time to
-   * renew.
+   * Renews the lease every third of its TTL, until it is revoked or lost. Like the lease's validity, each
+   * interval is measured from when the previous request was sent. Otherwise a slow response would leave no
+   * time to renew.
    */
   async #renew(requestedAtMs: number): Promise<void> {
     const { platform } = this.#calls;
@@ -262,7 +274,10 @@ export class RenewingLease implements Lease {
     this.markLost(`it could not be renewed within its TTL of ${this.ttlMs} ms${cause}`);
   }
 
-  /** Does not revoke the lease, because its holder needs the rest of the TTL to stop. */
+  /**
+   * Stops renewing the lease, and aborts `signal` with a `LeaseLostError`. Does not revoke the lease, because
+   * its holder needs the rest of the TTL to stop its work.
+   */
   markLost(reason: string): void {
     if (this.signal.aborted) return;
     this.#calls.leasesToRevokeOnClose.delete(this.id);
@@ -280,7 +295,10 @@ export class RenewingLease implements Lease {
   }
 }
 
-/** Queued behind thousands of other writes, a renewal would not be sent before the lease expires. */
+/**
+ * Adds the `urgent` option, which lets a lease's command overtake the client's queued writes. Queued behind
+ * thousands of other writes, a renewal would not be sent before the lease expires.
+ */
 function asUrgent(options: CallOptions): CallOptions & { readonly urgent: true } {
   return { ...options, urgent: true };
 }

@@ -7,12 +7,16 @@
 import type { ClientPlatform } from "../transport/platform.ts";
 import { formatOtherCalls } from "./retry_reporter.ts";
 
-/** With the default TTL, the losses of one outage fall within this time. */
+/**
+ * After a line about a lost lease or lock is printed, further losses are collected for this long and share
+ * one line. With the default TTL, the losses of one outage fall within this time.
+ */
 const INTERVAL_MS = 5_000;
 
 /**
- * The losses of one kind of call. An outage costs a client its thousand locks together, so the first loss is
- * printed immediately, and those that follow within `INTERVAL_MS` share a line.
+ * Prints the lost leases or locks of one kind of call, such as `lock()`. In an outage, a client may lose a
+ * thousand locks together, so the first loss is printed immediately, and those that follow within
+ * `INTERVAL_MS` share a line.
  */
 export class LossLog {
   readonly #platform: ClientPlatform;
@@ -36,7 +40,7 @@ export class LossLog {
     }
   }
 
-  /** Prints the pending losses now, which leaves no timer. */
+  /** Prints the pending losses now, and cancels the timer that would have printed them. */
   flush(): void {
     if (this.#pending === undefined) return;
     const { label, message, otherCount, cancelTimer } = this.#pending;

@@ -35,9 +35,9 @@ export interface Job<T = unknown> {
   readonly id: string;
   /** The message. Undefined in a callback if it could not be deserialized. */
   readonly message: T;
-  /** 1 for the first delivery. Failures and lapsed claims raise it. */
+  /** The number of this delivery attempt, starting at 1. Failures and expired claims raise it. */
   readonly attempt: number;
-  /** Whether it has no retries left. To act on a job that has failed for good, use `onFailed`. */
+  /** Whether the job has no retries left. To act on a job that has failed for good, use `onFailed`. */
   readonly isLastAttempt: boolean;
   /**
    * Aborted when the handler's outcome no longer counts: after a timeout, a lost claim, or closing the
@@ -55,9 +55,9 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
   /** Aborts a job's signal and fails the attempt if its handler takes longer. Default: no limit. */
   readonly timeoutMs?: number | undefined;
   /**
-   * Stops claiming messages. `listen()` resolves when the running handlers and the callbacks have finished.
-   * From now on, a handler's error returns its job to the queue without using an attempt, unless it is a
-   * `NonRetryableError`.
+   * Abort this signal to stop claiming messages. `listen()` then resolves when the running handlers and the
+   * callbacks have finished. After the abort, a handler's error returns its job to the queue without using an
+   * attempt, unless the error is a `NonRetryableError`.
    */
   readonly signal?: AbortSignal | undefined;
   /**
@@ -66,8 +66,9 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
    */
   readonly shutdownTimeoutMs?: number | undefined;
   /**
-   * Receives the handler's errors, a `DOMException` named "TimeoutError" for either timeout, and
-   * `ClaimLostError`. Default: `console.error`. If it throws, `listen()` rejects.
+   * Receives the handler's errors other than `RetryLaterError`, a `DOMException` named "TimeoutError" if a
+   * job exceeds `timeoutMs` or is still running `shutdownTimeoutMs` after `signal`, and `ClaimLostError`. By
+   * default they are logged. If this callback throws, `listen()` rejects.
    */
   readonly onError?: ((error: unknown, job: Job<T>) => void) | undefined;
   /**
@@ -80,7 +81,8 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
 const DEFAULT_CONCURRENCY = 5;
 const DEFAULT_CLAIM_TTL_MS = 10_000;
 /**
- * Docker kills a container 10 s after SIGTERM. With `WIND_DOWN_MS`, this leaves the process a second to exit.
+ * How long unfinished jobs get by default, after a consumer is told to stop. Docker kills a container 10 s
+ * after SIGTERM, so together with `WIND_DOWN_MS`, this leaves the process a second to exit.
  */
 const DEFAULT_SHUTDOWN_TIMEOUT_MS = 7_000;
 /**
@@ -88,35 +90,44 @@ const DEFAULT_SHUTDOWN_TIMEOUT_MS = 7_000;
  * failover.
  */
 const WIND_DOWN_MS = 2_000;
-/** A worker without jobs does not spend its whole shutdown timeout, which may be minutes, on an outage. */
+/**
+ * The longest that a stopping consumer waits for the cluster to confirm its last command. Without this limit,
+ * a consumer without jobs would spend its whole shutdown timeout, which may be minutes, on an outage.
+ */
 const MAX_LAST_COMMAND_MS = 5_000;
 /**
- * A command that timed out might still claim messages, which would lapse. Its retries are deduplicated
- * instead.
+ * The timeout of a consumer's command to claim, renew and settle messages. It is long because a command that
+ * has timed out might still claim messages, and those claims would expire unhandled. Until the timeout, the
+ * same command is retried instead, and the cluster deduplicates the retries.
  */
 const COMMAND_TIMEOUT_MS = 600_000;
 const RENEWALS_PER_TTL = 3;
 /**
- * How often the event loop is checked while claims are held, and the gap that shows that handlers saturate
- * it.
+ * While the consumer holds claims, a timer runs at least this often to detect a blocked event loop. A gap of
+ * more than `LAG_MS` between two ticks shows that the handlers saturate the event loop.
  */
 const TICK_MS = 100;
 const LAG_MS = 300;
 /**
- * After this long without starting a handler, the batch size starts small again: the next jobs may be
- * different.
+ * After this long without starting a handler, the consumer goes back to claiming few messages at a time,
+ * because the next jobs may be slower than the earlier ones.
  */
 const BATCH_RESET_MS = 1_000;
 /**
- * A handler that has run for this long no longer delays others for the sake of isolating a suspect. It may be
- * hung.
+ * A suspect, a message that may be crashing its workers, runs apart from the consumer's other jobs. After a
+ * job has been held for this long, it no longer delays other jobs for the sake of that isolation, since its
+ * handler may be hung.
  */
 const ISOLATION_MS = 30_000;
-/** The same for a suspect that would fail if another message crashed the process. */
+/**
+ * Replaces `ISOLATION_MS`, the longest time that a job is kept apart from others, for a message that one more
+ * expired claim would fail for good. It is longer because a crash caused by another message would then fail
+ * this message.
+ */
 const LAST_ISOLATION_MS = 600_000;
 /**
- * How long the store lists an idle consumer, and so a crashed one. A live one renews its listing at half
- * time.
+ * How long the store keeps a consumer on its list of idle consumers to wake, and so how long a crashed one
+ * stays listed. A live consumer renews its listing after half this time.
  */
 const IDLE_MS = 86_400_000;
 const RETRY_PAUSE_MS = 100;
@@ -125,9 +136,9 @@ const MAX_WATCH_ATTEMPTS = 6;
 const JOB_RETURNS = "the job returns to the queue without using up an attempt";
 
 /**
- * A suspect is a message whose claims have repeatedly lapsed (expired), so it may be crashing its workers.
- * This is the one consumer in each process that is claiming, running or settling a suspect. There is only one
- * because a crash affects all queues.
+ * The one consumer in each process, if any, that is claiming, running or settling a suspect. A suspect is a
+ * message whose claims have repeatedly lapsed (expired), so it may be crashing its workers. There is only one
+ * such consumer because a crash affects all queues.
  */
 const suspectOwners = new WeakMap<ClientPlatform, object>();
 
@@ -138,7 +149,10 @@ interface Claim<T> {
   readonly receivedMs: number;
   /** Set when the handler starts. */
   job?: Job<T>;
-  /** Created on demand, because it costs more than the rest of a delivery. */
+  /**
+   * Aborts the job's `signal`. It is created on demand, because creating it costs more than the rest of a
+   * delivery.
+   */
   controller?: AbortController;
   cancelTimeout?: () => void;
   /**
@@ -190,22 +204,35 @@ export class QueueConsumer<T> {
   #relistAtMs = Infinity;
   /** The claims whose handler is running or about to start. */
   readonly #held = new Set<Claim<T>>();
-  /** The outcomes that the cluster has yet to confirm, and the renewals that the last command deferred. */
+  /**
+   * The claim updates for the next command: the job outcomes that the cluster has yet to confirm, and the
+   * renewals that the last command deferred.
+   */
   readonly #outcomes: Update<T>[] = [];
-  /** The last command, if its messages are not among the held claims yet. */
+  /** The result of the last command, if the messages that it claimed have not been added to `#held` yet. */
   #unread: QueueCommandResult | undefined;
-  /** The latest versions at which the queue was seen with and without ready messages. */
+  /**
+   * The latest store version at which the queue was seen to have ready messages. The queue is assumed to have
+   * some unless `#emptyVersion` is greater.
+   */
   #readyVersion = 0;
   #emptyVersion = 0;
   #hasSuspects = false;
-  /** How many messages to claim together. It doubles while their handlers start promptly. */
+  /**
+   * The maximum number of messages to claim with one command. It doubles while their handlers start promptly.
+   */
   #batchSize = DEFAULT_CONCURRENCY;
   #lastStartMs = 0;
   #renewAtMs = 0;
-  /** When the event loop last ran a periodic timer, and when it last did so much too late. */
+  /**
+   * When the timer that detects a blocked event loop last ticked. Undefined while that timer is not running.
+   */
   #tickMs: number | undefined;
   #stalledMs = -Infinity;
-  /** Handlers that block after an `await` seem to start promptly, and show only as lag. */
+  /**
+   * Whether the event loop has lagged lately, in which case the consumer claims fewer messages next time.
+   * Handlers that block after an `await` seem to start promptly, so only this lag reveals them.
+   */
   #hasLagged = false;
   #failure: { readonly error: unknown } | undefined;
   readonly #stopping = new AbortController();
@@ -234,7 +261,10 @@ export class QueueConsumer<T> {
     this.#id = Math.ceil(this.#calls.platform.random() * Number.MAX_SAFE_INTEGER);
   }
 
-  /** Retries through outages, until the consumer is stopped or the client is closed. */
+  /**
+   * Claims and handles messages, retrying through outages, until the consumer is stopped or the client is
+   * closed.
+   */
   async run(): Promise<void> {
     const { closed, platform } = this.#calls;
     if (this.#options.signal?.aborted) return;
@@ -264,7 +294,10 @@ export class QueueConsumer<T> {
     if (this.#failure !== undefined && !closed.aborted) throw this.#failure.error;
   }
 
-  /** A callback that throws or rejects stops the consumer. */
+  /**
+   * Runs one of the application's callbacks, such as `onError`, and tracks it until it settles. A callback
+   * that throws or rejects stops the consumer.
+   */
   #runCallback(callback: () => unknown): void {
     try {
       const running = Promise.resolve(callback()).catch(this.#fail).finally(() =>
@@ -276,7 +309,11 @@ export class QueueConsumer<T> {
     }
   }
 
-  /** An application exits when `listen()` resolves, which would cut off a report that is still being sent. */
+  /**
+   * Waits for the application's callbacks that are still running, until the wind-down time is up or the
+   * client is closed. An application typically exits when `listen()` resolves, which would cut off an error
+   * report that a callback is still sending.
+   */
   async #waitForCallbacks(): Promise<void> {
     const { closed, platform } = this.#calls;
     if (this.#callbacks.size === 0) return;
@@ -291,7 +328,10 @@ export class QueueConsumer<T> {
     );
   }
 
-  /** Commands and callbacks share one deadline, or an outage would add up their waits. */
+  /**
+   * Returns how much longer a stopping consumer may wait for its last commands and callbacks. They share one
+   * deadline, `WIND_DOWN_MS` after the shutdown timeout, because in an outage separate waits would add up.
+   */
   #remainingWindDownMs(): number {
     const nowMs = this.#calls.platform.now();
     const deadlineMs = (this.#shutdownDeadlineMs ?? nowMs) + WIND_DOWN_MS;
@@ -312,7 +352,11 @@ export class QueueConsumer<T> {
     this.#wake();
   }
 
-  /** Neither a hung handler nor an outage may block a shutdown. Unsettled claims will lapse. */
+  /**
+   * Enforces the time limits of a shutdown, so that neither a hung handler nor an outage can block it. After
+   * the shutdown timeout, aborts the unfinished jobs and returns them to the queue, and after a further short
+   * wait, ends the consumer. Claims that are still unsettled are left to expire.
+   */
   async #limitShutdown(): Promise<void> {
     const { platform } = this.#calls;
     const { signal } = this.#finished;
@@ -381,7 +425,10 @@ export class QueueConsumer<T> {
     else if (suspectOwners.get(platform) === this) suspectOwners.delete(platform);
   }
 
-  /** A suspect runs alone, so that if the process dies, no other message is blamed. */
+  /**
+   * Decides how many messages the next command claims, and whether it may claim a suspect: a message that may
+   * be crashing its workers. A suspect runs alone, so that if the process dies, no other message is blamed.
+   */
   #planClaim(): { limit: number; acceptsSuspect: boolean } {
     const { concurrency = DEFAULT_CONCURRENCY } = this.#options;
     const nowMs = this.#calls.platform.now();
@@ -506,8 +553,9 @@ export class QueueConsumer<T> {
   }
 
   /**
-   * A delayed command can claim a message whose lapsed claim was this consumer's own. Its handler must not
-   * run again.
+   * If a newly claimed message is one that this consumer is still handling or settling under an expired
+   * claim, moves that delivery to the new claim and returns true. A delayed command can claim such a message,
+   * whose handler must not run again.
    */
   #resumeDelivery(record: MessageRecord, version: number): boolean {
     const { id, deliveries: { lapsedClaims } } = record;
@@ -526,7 +574,10 @@ export class QueueConsumer<T> {
     return true;
   }
 
-  /** Starts handlers for one time slice. */
+  /**
+   * Starts the handlers of claimed messages until all have started or one time slice is used up. Adjusts the
+   * size of the next batch to how quickly they started.
+   */
   async #startHandlers(): Promise<void> {
     const { platform, timeSlice } = this.#calls;
     const endMs = platform.now() + Math.min(TIME_SLICE_MS, this.#ttlMs / RENEWALS_PER_TTL);
@@ -571,7 +622,10 @@ export class QueueConsumer<T> {
     }
   }
 
-  /** Returns false if the claim already has an outcome. */
+  /**
+   * Records `error` as the outcome of a claim's job, for the next command to send. Returns false if the claim
+   * is no longer held, for example because it already has an outcome.
+   */
   #settleError(claim: Claim<T>, error: unknown): boolean {
     const action = this.#chooseAction(error);
     if (!this.#settle(claim, action, { error: formatJobError(error) })) return false;
@@ -580,10 +634,11 @@ export class QueueConsumer<T> {
   }
 
   /**
-   * During a shutdown, axios throws its own abort error, and a database driver says that its pool is closed.
-   * Neither can be told from a real failure, so no error uses an attempt then. But only a job that has
-   * clearly been interrupted returns to the front: one that stops its own worker would otherwise be the first
-   * job of every new worker.
+   * Decides what happens to a job whose handler has thrown `error`. During a shutdown through the `signal`
+   * option, only a `NonRetryableError` counts as a failure, because other errors, such as axios's own abort
+   * error or a database driver's "pool is closed", cannot be told from real failures. Only a job that the
+   * shutdown has clearly interrupted returns to the front of the queue: a job that stops its own worker would
+   * otherwise be the first job of every new worker.
    */
   #chooseAction(error: unknown): ClaimUpdate["action"] {
     const { signal } = this.#options;
@@ -592,7 +647,10 @@ export class QueueConsumer<T> {
     return isAbortOf(signal, error) ? "releaseToFront" : "release";
   }
 
-  /** Only a claim's first outcome counts. Returns false for a later one. */
+  /**
+   * Stops holding a claim, and queues `action`, if given, as its outcome for the next command. Only a claim's
+   * first outcome counts, so this returns false if the claim is no longer held.
+   */
   #settle(claim: Claim<T>, action?: ClaimUpdate["action"], details?: UpdateDetails): boolean {
     if (!this.#held.delete(claim)) return false;
     claim.cancelTimeout?.();
@@ -679,8 +737,9 @@ function createUpdate<T>(
 }
 
 /**
- * A command may name a message only once, but a consumer can have both a lapsed and a new claim on it. Each
- * message's first update is sent now, and its others are deferred to the following commands.
+ * Splits claim updates into those to send now, which are the first for each message, and those deferred to
+ * later commands. A command may name a message only once, but a consumer can have both an expired and a new
+ * claim on the same message.
  */
 function deferRepeatedMessages<T>(all: Update<T>[]): { updates: Update<T>[]; deferred: Update<T>[] } {
   const firsts = new Map<string, Update<T>>();
@@ -693,7 +752,10 @@ function deferRepeatedMessages<T>(all: Update<T>[]): { updates: Update<T>[]; def
   return { updates: [...firsts.values()], deferred };
 }
 
-/** A release leaves the job as it was, so there is nothing to report if it is refused. */
+/**
+ * Whether the action is a release, which returns a message to the queue without recording an outcome for its
+ * job. A release leaves the job as it was, so there is nothing to report if the cluster rejects it.
+ */
 function isRelease(action: ClaimUpdate["action"]): boolean {
   return action === "release" || action === "releaseToFront";
 }

@@ -16,7 +16,7 @@ import { type ClientPlatform, startTimeout } from "../transport/platform.ts";
 export interface ConnectionStatus {
   /** While false, the call keeps retrying. */
   readonly connected: boolean;
-  /** Why it is not connected. */
+  /** Why the call is not connected. */
   readonly error?: ClientError;
 }
 
@@ -24,22 +24,31 @@ export interface ConnectionStatus {
 export interface StatusOptions {
   /**
    * Called when the call connects, is disconnected or recovers, and when the cause of a failure changes. If
-   * it throws, the call fails. By default, a failure that lasts for 5 s is printed to standard error, and so
-   * are a new cause, a reminder every minute, and the end.
+   * this callback throws, the call fails. Without a callback, a failure that lasts for 5 s is printed to
+   * standard error, and so are a new cause, a reminder every minute, and the end of the failure.
    */
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined;
 }
 
-/** A wait is counted in checks rather than by the clock, so that a pause of this process adds only one. */
+/**
+ * The interval between checks on a call that is waiting for the cluster. A wait is measured in checks rather
+ * than by the clock, so that a pause of this process adds only one check.
+ */
 const CHECK_INTERVAL_MS = 1_000;
-/** Longer than an ordinary failover. */
+/**
+ * After this many checks, one per second, a wait for the cluster is reported as a lasting failure. That is
+ * longer than an ordinary failover.
+ */
 const LASTING_CHECKS = 5;
 const LASTING_MS = LASTING_CHECKS * CHECK_INTERVAL_MS;
 const REMINDER_INTERVAL_MS = 60_000;
 /** How many of its latest reports a `CauseFilter` remembers. */
 const REMEMBERED_REPORTS = 32;
 
-/** A queue consumer watches and sends requests concurrently, and either can fail while the other works. */
+/**
+ * One of a call's concurrent activities, whose failures are tracked separately. A queue consumer watches
+ * ("main") and sends requests ("commands") concurrently, and either can fail while the other works.
+ */
 type Channel = "main" | "commands";
 
 interface Wait {
@@ -51,7 +60,10 @@ interface Wait {
 }
 
 interface Cause {
-  /** Equal for failures that differ only in their numbers, or in which server had which error. */
+  /**
+   * Identifies the cause, so that a change can be detected. It is equal for failures that differ only in
+   * numbers, such as addresses and durations, or in which server had which error.
+   */
   readonly key: string;
   readonly error: ClientError;
 }
@@ -63,7 +75,10 @@ interface ReporterContext {
   readonly client: Pick<RpcClient, "describeWait" | "recentFailures">;
 }
 
-/** Follows the attempts of one call. */
+/**
+ * Tracks the attempts of one call that retries indefinitely, and reports its failures and recoveries to
+ * `onStatus` or to the log.
+ */
 export class RetryReporter {
   /** Names the call in the log, as in `listen("mail")`. */
   readonly label: string;
@@ -81,8 +96,8 @@ export class RetryReporter {
   }
 
   /**
-   * Aborted with whatever `onStatus` throws. If that were thrown at the call, it might be retried as a
-   * transient error.
+   * A signal that is aborted with whatever `onStatus` throws, so that the call can fail with that error. If
+   * the error were thrown into the call's retry loop instead, it might be retried as a transient error.
    */
   get callbackFailed(): AbortSignal {
     return this.#callbackFailed.signal;
@@ -93,8 +108,8 @@ export class RetryReporter {
   }
 
   /**
-   * An attempt has started. If none succeeds in time, that is reported, however long the attempt's own
-   * timeout is.
+   * Records that an attempt has started. If no attempt succeeds within about 5 s, the wait is reported as a
+   * failure, however long the attempt's own timeout is.
    */
   waiting(channel: Channel = "main"): void {
     this.#startWait(channel);
@@ -122,7 +137,7 @@ export class RetryReporter {
     else this.#setStatus({ connected: false, error });
   }
 
-  /** The call no longer retries. */
+  /** Records that the call no longer retries, and cancels the reporter's timers. */
   stop(): void {
     for (const wait of this.#waits.values()) wait.cancelCheck?.();
     this.#waits.clear();
@@ -155,8 +170,8 @@ export class RetryReporter {
   }
 
   /**
-   * Prefers the client's latest attempts, since one request may be retried for minutes before the call gets
-   * an error.
+   * Determines why a call is currently waiting. Prefers the client's latest failed attempts to the call's own
+   * last error, since one request may be retried for minutes before the call gets an error.
    */
   #findCause({ sinceMs, failure }: Wait): Cause {
     const { client, platform } = this.#context;
@@ -223,7 +238,10 @@ class CauseFilter {
   }
 }
 
-/** The note on a line that names one call but stands for several. Empty if there are no others. */
+/**
+ * Formats the suffix for a log line that names one call but stands for `count` others too, such as " (along
+ * with 2 other calls)". Empty if there are no others.
+ */
 export function formatOtherCalls(count: number): string {
   if (count === 0) return "";
   return ` (along with ${count} other ${count === 1 ? "call" : "calls"})`;
@@ -237,7 +255,7 @@ export class FailureLog {
   readonly #platform: ClientPlatform;
   readonly #failing = new Set<RetryReporter>();
   readonly #causes = new CauseFilter();
-  /** The labels whose failure has been printed, but not yet its end. */
+  /** The labels of the calls whose failure has been printed, but whose recovery or stop has not. */
   readonly #printedLabels = new Set<string>();
 
   constructor(platform: ClientPlatform) {
@@ -258,7 +276,10 @@ export class FailureLog {
     );
   }
 
-  /** Prints the ending if a line has named this call, and no other call of that name is still failing. */
+  /**
+   * Records that a call is no longer failing. Prints `ending`, such as "works again", if a failure was
+   * printed under the call's label and no other call with that label is still failing.
+   */
   remove(call: RetryReporter, ending: string): void {
     if (!this.#failing.delete(call) || !this.#printedLabels.has(call.label)) return;
     for (const other of this.#failing) {

@@ -56,8 +56,9 @@ export class RpcCalls extends StoreCalls {
   /** Tells a loop over results when to let timers run. */
   readonly timeSlice: TimeSlice;
   /**
-   * The leases of the locks that this client holds or waits for, and those whose revocation is undelivered.
-   * Each has the name of its revocation in the log.
+   * The leases that `close()` revokes, by id: those of the locks that this client holds or waits for, and
+   * those whose revocation has not been delivered. Each maps to the call that names its revocation in the
+   * log.
    */
   readonly leasesToRevokeOnClose: Map<number, BackgroundCall> = new Map();
   /** The locks that this client has acquired, in any database. */
@@ -85,12 +86,18 @@ export class RpcCalls extends StoreCalls {
     return this.#closing.signal;
   }
 
-  /** The options for each request of a call that starts now, and sends several in a row. */
+  /**
+   * Returns the options for each request of a call that starts now and sends several requests in a row. If
+   * the call has its own `timeoutMs`, the requests share one deadline.
+   */
   shareTimeout(options: CallOptions | undefined): CallOptions {
     return shareTimeout(this.platform.now(), options);
   }
 
-  /** For a call that retries in the background. `name` is that of its queue or lock. */
+  /**
+   * Creates the reporter of failures and recoveries for a call that retries in the background. `name` is the
+   * name of the call's queue or lock.
+   */
   createReporter(operation: string, name: string | undefined, { onStatus }: StatusOptions): RetryReporter {
     const { platform, client } = this;
     const log = this.#failureLogs.get(operation) ?? new FailureLog(platform);
@@ -150,8 +157,8 @@ export class RpcCalls extends StoreCalls {
   }
 
   /**
-   * Uses a second client: keeping this one open would let it retry pending writes after their lock is
-   * released.
+   * Revokes the leases in `leasesToRevokeOnClose` when the client is closed. Uses a second client, because
+   * keeping this one open would let it retry pending writes after their lock is released.
    */
   async #revokeRemainingLeases(): Promise<void> {
     if (this.leasesToRevokeOnClose.size === 0) return;
@@ -174,7 +181,9 @@ export class RpcCalls extends StoreCalls {
   }
 
   /**
-   * Keeps retrying even if the lock ends meanwhile: only the cluster knows whether an attempt was applied.
+   * Commits a transaction only while the lock of `grant` is held. If the cluster finds that it is not, marks
+   * the lock as lost and throws. Keeps retrying even if the lock ends meanwhile, because only the cluster
+   * knows whether an attempt was applied.
    */
   async #writeFenced(atomic: Atomic, grant: Grant, options?: WriteOptions): Promise<WriteResult> {
     const written = await super.write({ ...atomic, fences: [grant.fence] }, pickCallOptions(options));
@@ -210,13 +219,16 @@ export class RpcCalls extends StoreCalls {
     return this.client.queryStream(encodeQuery(name, fields), forStore(options));
   }
 
-  /** Streams events from one node. Throws if it fails; the caller can resume on another. */
+  /** Streams a watch's events from one node. Throws if that node fails; the caller can resume on another. */
   subscribe(watch: Watch, options?: StreamOptions): ResponseStream<WatchResponse> {
     return this.client.openSubscription(encodeQuery("watch", watch), forStore(options), decodeWatchResponse);
   }
 }
 
-/** Names the state machine, so that a custom one rejects the request instead of misinterpreting it. */
+/**
+ * Adds the key-value store's name to the options as `machine`, so that a custom state machine rejects the
+ * request instead of misinterpreting it.
+ */
 function forStore<Options extends CallOptions>(
   options: Options | undefined,
 ): Partial<Options> & StateMachineCallOptions {

@@ -14,7 +14,10 @@ export const TIME_SLICE_MS = 50;
 
 const slices = new WeakMap<ClientPlatform, TimeSlice>();
 
-/** Concurrent loops share one slice. With a slice each, ten loops would block the timers for 500 ms. */
+/**
+ * Returns the time slice that all loops over results on this platform share. With a slice each, ten
+ * concurrent loops would block the timers for 500 ms.
+ */
 export function getTimeSlice(platform: ClientPlatform): TimeSlice {
   const slice = slices.get(platform) ?? new TimeSlice(platform);
   slices.set(platform, slice);
@@ -31,7 +34,10 @@ export class TimeSlice {
     this.#endMs = platform.now() + TIME_SLICE_MS;
   }
 
-  /** Callers check this first, because an `await` for every item would slow down large lists. */
+  /**
+   * Whether the time slice is used up, so that a loop should call `pause()`. Callers check this first,
+   * because an `await` for every item would slow down large lists.
+   */
   get isOver(): boolean {
     return this.#platform.now() >= this.#endMs;
   }

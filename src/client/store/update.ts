@@ -68,7 +68,10 @@ export async function applyChange<T>(
   return encodeData(encoding, changed);
 }
 
-/** Unlike `entry.text`, it neither replaces invalid bytes nor turns an object into text. */
+/**
+ * Returns an entry's value as a string, or throws a `RequestError` if it is not text. Unlike `entry.text`,
+ * this neither replaces invalid UTF-8 nor turns an object into text.
+ */
 function readText(entry: Entry): string {
   if (entry.encoding === "v8") {
     return decodeV8String(entry.value) ?? refuse(entry, "is not a string; omit { text: true }");
@@ -80,7 +83,10 @@ function readText(entry: Entry): string {
   }
 }
 
-/** Unlike `entry.json()`, it refuses a value that would not survive being written as JSON. */
+/**
+ * Parses an entry's value as JSON. Unlike `entry.json()`, this throws a `RequestError` for a value that would
+ * not survive being written back as JSON.
+ */
 function readJson<T>(entry: Entry<T>): T {
   // Plain keys (those outside any database) normally hold bytes, but one can hold a V8-serialized value, such
   // as an undelivered queue message.

@@ -45,8 +45,8 @@ export interface WatchEvent<T = unknown> extends Entry<T> {
 /** Events that belong together, from `watcher.batches()`. */
 export interface WatchBatch<T = unknown> {
   /**
-   * Whether these are the complete initial contents, or all differences after a resync. Only then can they be
-   * empty.
+   * True if the events are the complete initial contents or, after a resync, all the differences. False for
+   * ordinary changes. Only an initial batch can have no events.
    */
   readonly initial: boolean;
   /** The version of the changes, or of the read of the contents. */
@@ -106,7 +106,7 @@ interface Attempt {
   readonly report: (result: AttemptResult) => void;
   /** Infinity until the node has accepted the subscription. */
   connectedAtMs: number;
-  /** What this node has sent of the next version. */
+  /** The changes that this node has sent so far for the next version, which can span several responses. */
   received: WatchChange[];
   previous: WatchChange["previous"];
   /** Whether the cluster is known to have reached the watch's version. */
@@ -114,7 +114,7 @@ interface Attempt {
   isCompacted: boolean;
 }
 
-/** One per client, shared by its watches and lock waiters in all databases. */
+/** Each client's `Reconnector`, which its watches and lock waiters in all databases share. */
 const reconnectors = new WeakMap<WatchSource["client"], Reconnector>();
 
 /** Delivers each watch response once, across reconnections. */
@@ -123,7 +123,10 @@ export class ResumableWatch {
   readonly #watch: Omit<Watch, "afterVersion">;
   readonly #reconnector: Reconnector;
   readonly #contents: WatchedContents | undefined;
-  /** Its creator stops it, because one call may use several watches in turn. */
+  /**
+   * Reports the watch's connection failures. The watch's owner must stop this reporter, because one call may
+   * use several watches in turn.
+   */
   readonly reporter: RetryReporter | undefined;
   readonly signal: AbortSignal | undefined;
   /** Called whenever a node accepts the subscription. */
@@ -131,13 +134,19 @@ export class ResumableWatch {
   #connected = false;
   /** The consumer has processed everything up to this version. */
   #version: number;
-  /** Ahead of `#version` while the consumer processes a version. */
+  /**
+   * The latest version whose changes have been handed to the consumer. It is ahead of `#version` while the
+   * consumer is processing those changes.
+   */
   #deliveredVersion = 0;
-  /** Whether the start version is known and, if the watch needs history, checked against it. */
+  /**
+   * Whether the start version is known and, if the watch needs the database's history, that history has been
+   * checked to reach back far enough.
+   */
   #hasStarted: boolean;
   /**
-   * Consecutive attempts without progress (the first goes to the leader), and how many of them hit
-   * compaction.
+   * The number of consecutive subscription attempts that made no progress. It selects the server for the next
+   * attempt, where 0 means the leader.
    */
   #failedAttempts = 0;
   #compactedAttempts = 0;
@@ -233,7 +242,10 @@ export class ResumableWatch {
     }
   }
 
-  /** Without a start version, a connection that breaks before its first response would leave a gap. */
+  /**
+   * Reads the version after which the watch starts, before it subscribes. Without a start version, a
+   * connection that breaks before its first response would leave a gap in the events.
+   */
   async #readStartVersion(signal: AbortSignal | undefined): Promise<void> {
     const { minRevision, previous } = this.#watch;
     const after = minRevision ? { revision: minRevision - 1 } : { version: this.#version || undefined };
@@ -270,7 +282,10 @@ export class ResumableWatch {
     this.#failedAttempts = this.#compactedAttempts = 0;
   }
 
-  /** Resolves to undefined if the signal is aborted. */
+  /**
+   * Calls `read` until it succeeds, retrying the errors that waiting or switching nodes can cure. Resolves to
+   * undefined if the signal is aborted.
+   */
   async #retryRead<Result>(
     signal: AbortSignal | undefined,
     read: () => Promise<Result>,
@@ -328,8 +343,9 @@ export class ResumableWatch {
   }
 
   /**
-   * Tries every server before failing: a recently restarted node may have buffered fewer changes than the
-   * others.
+   * Handles a node's report that the changes that the watch needs have been compacted. Throws a
+   * `CompactedError` only after enough attempts to try every server, since a recently restarted node may have
+   * buffered fewer changes than the others.
    */
   #onCompacted(compactedVersion: number): void {
     this.#compactedAttempts++;
@@ -347,7 +363,8 @@ export class ResumableWatch {
   }
 
   /**
-   * Yields what has not been delivered yet. The version advances only when the consumer comes back for more.
+   * Processes one subscription response, and yields the changes of each complete version that has not been
+   * delivered yet. The watch's version advances past them only when the consumer asks for the next item.
    */
   *#receive({ events, progressVersion }: WatchResponse, attempt: Attempt): Generator<WatchPart, void> {
     attempt.report("responded");
@@ -377,8 +394,9 @@ export class ResumableWatch {
   }
 
   /**
-   * A node that is behind the watch is usually just lagging. After a restore from backup, however, the whole
-   * cluster is behind, and the watch would silently skip changes until the versions caught up.
+   * Throws a `CompactedError` if the cluster's current version is behind the watch's. A single node that is
+   * behind the watch is usually just lagging. After a restore from backup, however, the whole cluster is
+   * behind, and the watch would silently skip changes until the versions caught up.
    */
   async #requireReached(signal: AbortSignal | undefined): Promise<void> {
     const current = await this.#calls.version({ signal });
@@ -419,17 +437,23 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
   readonly #clientClosed: AbortSignal | undefined;
   #resolveReady: () => void = () => {};
   #rejectReady: (error: unknown) => void = () => {};
-  /** Set until the iterators have taken all its changes. */
+  /** The changes of the version that is being delivered. Set until the iterators have taken them all. */
   #part: WatchPart | undefined;
   #takenCount = 0;
-  /** Thrown by the next iterator that needs a change. */
+  /** The error that ended the subscription, until the next iterator that asks for a change throws it. */
   #failure: { readonly error: unknown } | undefined;
-  /** Shared by all iterators, so that each change is delivered once. */
+  /**
+   * The current stream of changes, and the function that stops it. All iterators share it, so that each
+   * change is delivered once.
+   */
   #subscription:
     | { readonly parts: ReturnType<ResumableWatch["iterate"]>; readonly abort: () => void }
     | undefined;
   #isFetching = false;
-  /** The resume version while the application processes a change; prefetching has already moved past it. */
+  /**
+   * The version that `resumeAfter` reports while the application is processing a change. It is saved here
+   * because prefetching has already moved the source's version past it.
+   */
   #resumeVersion: number | undefined;
   /** The open iterators, each with the function that wakes its pending `next()`. */
   readonly #iterators = new Set<{ wake?: () => void }>();

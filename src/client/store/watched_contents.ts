@@ -19,7 +19,11 @@ export class WatchedContents {
   readonly #calls: RpcCalls;
   /** The delivered version of each existing key. */
   readonly #versions = new Map<string, number>();
-  /** The versions of entries that the subscription will repeat, because a read can take several requests. */
+  /**
+   * By key, the versions of entries that were read at a later version than the subscription starts from,
+   * which happens when a read takes several requests. The subscription repeats the changes up to those
+   * versions, so they must be skipped.
+   */
   readonly #readAhead = new Map<string, number>();
 
   constructor(calls: RpcCalls, resync: boolean) {

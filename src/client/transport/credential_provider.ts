@@ -10,7 +10,10 @@
  */
 export type CredentialProvider<Credentials> = () => Credentials | Promise<Credentials>;
 
-/** Files are briefly missing or inconsistent during a rotation, which must not terminate a watch. */
+/**
+ * Wraps `load` so that it returns the last valid credentials, if there are any, when loading fails.
+ * Credential files are briefly missing or inconsistent during a rotation, which must not terminate a watch.
+ */
 export function keepLastValid<Credentials>(load: () => Promise<Credentials>): () => Promise<Credentials> {
   let last: Credentials | undefined;
   return async () => {

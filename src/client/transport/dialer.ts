@@ -12,7 +12,10 @@ import type { ConnectCallbacks, EventPlatform } from "./event_platform.ts";
 import type { ServerAddress } from "./platform.ts";
 
 const MAX_ATTEMPTS = 3;
-/** Longer than a resolver takes to try all its name servers. */
+/**
+ * After this long, the oldest connection attempt counts as stuck, and a new attempt may replace it. This is
+ * longer than a resolver takes to try all its name servers.
+ */
 const MAX_ATTEMPT_MS = 60_000;
 
 interface DialAttempt {
@@ -26,10 +29,13 @@ export class Dialer {
   readonly #callbacks: ConnectCallbacks;
   /** Oldest first. */
   #attempts: DialAttempt[] = [];
-  /** How long the attempt that ended the race took. */
+  /** The duration of the connection attempt that was the first to succeed or fail. 0 until then. */
   durationMs = 0;
 
-  /** Starts the first attempt. The first one to succeed or fail is reported, and cancels the others. */
+  /**
+   * Starts the first connection attempt. Whichever attempt first succeeds or fails is reported to
+   * `callbacks`, and the others are cancelled.
+   */
   constructor(platform: EventPlatform, address: ServerAddress, callbacks: ConnectCallbacks) {
     this.#platform = platform;
     this.#address = address;

@@ -31,12 +31,17 @@ export interface ConnectCallbacks {
   readonly onError: (reason: unknown) => void;
 }
 
-/** Callbacks are never invoked synchronously. A node's platform satisfies this interface. */
+/**
+ * The clock, randomness and sockets of the client core, with callbacks instead of promises. Callbacks are
+ * never invoked synchronously. A node's platform satisfies this interface.
+ */
 export interface EventPlatform extends Pick<ClientPlatform, "now" | "random" | "after" | "expectMany"> {
   /** Calls `run` at the end of the current event loop iteration. */
   soon(run: () => void): void;
   randomBytes(count: number): Uint8Array;
-  /** The returned function cancels the attempt. */
+  /**
+   * Starts opening a connection, and reports the result to `on`. The returned function cancels the attempt.
+   */
   connect(host: string, port: number, on: ConnectCallbacks): () => void;
 }
 

@@ -20,13 +20,19 @@ import {
 /** The handshake's transaction id. Requests start at 1. */
 export const HELLO_ID = "0";
 
-/** An empty field matches any cluster. The client pins the first uid that it sees. */
+/**
+ * The name (`id`) and uid of the cluster that a client expects to reach. An empty field matches any cluster.
+ * The client pins the first uid that it sees.
+ */
 export interface ExpectedCluster {
   readonly id: string;
   uid: string;
 }
 
-/** A function returns the current token once the connection is open. */
+/**
+ * A client's access token: a fixed string, undefined for none, or a function that returns the current token
+ * once the socket has connected.
+ */
 export type TokenSource = string | (() => string | undefined) | undefined;
 
 export class Handshake {
@@ -34,9 +40,12 @@ export class Handshake {
   readonly #source: TokenSource;
   #token: string | undefined;
   #hasResponse = false;
-  /** The uid last sent to or received from this node. */
+  /** The cluster uid that was last sent to or received from this node. */
   #sharedUid = "";
-  /** Whether the node did not know the uid of its cluster yet. */
+  /**
+   * Whether the node did not know its cluster's uid at the last handshake, so that the client must ask for it
+   * again.
+   */
   #isUidDue = false;
 
   constructor(cluster: ExpectedCluster, token: TokenSource) {
@@ -45,7 +54,10 @@ export class Handshake {
     if (typeof token === "string") this.#token = token;
   }
 
-  /** Inserts a provider's token ahead of the requests that were queued while connecting. */
+  /**
+   * Called when the socket has connected. If the token comes from a provider function, it is only known now,
+   * so this inserts a handshake with the token ahead of the requests that were queued while connecting.
+   */
   onConnect(unsent: ByteWriter): void {
     if (typeof this.#source !== "function") return;
     this.#token = this.#source();
@@ -55,20 +67,26 @@ export class Handshake {
   }
 
   /**
-   * Whether the node rejected a provider's token, and so every request. A new connection may have a valid
-   * one.
+   * Whether the node has rejected a token that came from a provider function, and so will reject every
+   * request on this connection. A new connection calls the provider again, and may get a valid token.
    */
   needsNewToken(response: ClientResponse): boolean {
     return typeof this.#source === "function" && !this.#hasResponse && response.type === "ErrorResponse" &&
       response.code === "unauthenticated";
   }
 
-  /** Whether a uid learned on another connection must be sent before the next request. */
+  /**
+   * Whether the client has learned the cluster's uid on another connection, so that the handshake must be
+   * sent again before the next request.
+   */
   get isOutdated(): boolean {
     return this.#sharedUid !== this.#cluster.uid;
   }
 
-  /** Whether to request the uid again: a node that has served a request has one. */
+  /**
+   * Whether to repeat the handshake after this response, to learn the cluster uid that the node did not know
+   * earlier. A node that has served a request knows the uid.
+   */
   isDueAfter({ type }: ClientResponse): boolean {
     return this.#isUidDue && type !== "ErrorResponse" && type !== "RedirectResponse";
   }
@@ -99,7 +117,10 @@ export class Handshake {
     });
   }
 
-  /** Rejections are ignored here, because the node repeats them for every request. */
+  /**
+   * Handles the response to the handshake, and pins the cluster's uid if the client has none yet. Rejections
+   * are ignored here, because the node repeats them for every request.
+   */
   handleResponse(response: ClientResponse): void {
     this.#hasResponse = true;
     if (response.type !== "HelloResponse" || this.#cluster.uid !== "") return;

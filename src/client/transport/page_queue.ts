@@ -20,12 +20,16 @@ export function hasMore(page: Page): boolean {
 
 type EventPage = ClientResponseOf<"SubscribeResponse">;
 
-/** A node splits responses at this size, or earlier if its time budget runs out. */
+/**
+ * The size at which a node splits a subscription's events into another response. It splits earlier if its
+ * time budget runs out.
+ */
 const RESPONSE_BYTES = 64 * 1024;
 
 /**
- * Merges two queued pages if the first is a small partial response or either has no events. A node can send
- * hundreds of these in a burst, which would overflow the queue however fast the consumer is.
+ * Merges two consecutive subscription pages if the first is a small partial response or either has no events.
+ * Otherwise returns undefined. A node can send hundreds of such pages in a burst, which would overflow the
+ * queue however fast the consumer is.
  */
 function mergePages(last: EventPage, page: EventPage): EventPage | undefined {
   if (page.done) return undefined;
@@ -45,13 +49,14 @@ export class PageQueue {
   readonly #maxPages: number;
   #pages: Page[] = [];
   /**
-   * The batch that the consumer is working through, in reverse order. It no longer counts towards the limit.
+   * The pages that the consumer is working through, in reverse order. They no longer count towards
+   * `#maxPages`.
    */
   #taken: Page[] = [];
   #end: { readonly error?: unknown } | undefined;
   #hasStarted = false;
   #wake: (() => void) | undefined;
-  /** Called when the consumer stops. */
+  /** Cancels the request that feeds this queue. Called when the consumer stops, or falls too far behind. */
   cancel: (() => void) | undefined;
   /** Called with the first page. */
   onFirstPage: ((page: Page) => void) | undefined;
@@ -61,7 +66,7 @@ export class PageQueue {
     this.#maxPages = maxPages;
   }
 
-  /** Once a page has been delivered, the request can no longer be retried. */
+  /** Whether a page has arrived. From then on, the request can no longer be retried. */
   get hasStarted(): boolean {
     return this.#hasStarted;
   }

@@ -42,7 +42,7 @@ export interface TlsOptions<Pem = string | Uint8Array> {
   readonly ca: Pem;
   /** A client certificate, which can authenticate instead of a token. */
   readonly cert?: Pem | undefined;
-  /** The private key for that certificate. */
+  /** The private key for the client certificate in `cert`. */
   readonly key?: Pem | undefined;
   /**
    * Falls back to cleartext if a server does not use TLS. Use it only while migrating a cluster: a network
@@ -103,7 +103,10 @@ export function withConnect(platform: ClientPlatform, connect: ClientPlatform["c
   };
 }
 
-/** Timers are less late than this in a process that is running. */
+/**
+ * The lateness that is normal for a timer. A timer that is at least this late suggests that the process was
+ * frozen or blocked.
+ */
 const TIMER_JITTER_MS = 3;
 const CATCH_UP_MS = 5;
 
@@ -132,7 +135,10 @@ export function formatServerAddress({ host, port, forward }: Route): string {
   return forward === undefined ? address : `node ${forward.node} via ${address}`;
 }
 
-/** Avoids building strings, because each attempt compares a dozen addresses. */
+/**
+ * Whether two routes have the same host, port and forwarding target. Avoids building strings, because each
+ * attempt compares a dozen addresses.
+ */
 export function isSameServer(one: Route, other: Route | undefined): boolean {
   return one.port === other?.port && one.host === other.host && one.forward?.node === other.forward?.node;
 }

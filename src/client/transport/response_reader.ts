@@ -9,16 +9,25 @@
 import { ByteArena, type ClientResponse, type Packet, PacketReader } from "../../../packraft/mod.ts";
 
 /**
- * The buffer starts small, since many connections carry one response, and doubles whenever a read fills it.
+ * The initial size of the read buffer. It is small because many connections carry only one response, and
+ * doubles, up to `MAX_READ_BYTES`, whenever a read fills the buffer.
  */
 const INITIAL_READ_BYTES = 4 * 1024;
 const MAX_READ_BYTES = 256 * 1024;
-/** Value arenas are small, because one retained value pins its whole block. */
+/**
+ * The block size of the arena into which values are copied from the read buffer. Blocks are small, because
+ * one value that is retained keeps its whole block in memory.
+ */
 const VALUE_ARENA_BYTES = 8 * 1024;
-/** Pages with up to this many results are copied too, so that they don't pin a whole read buffer. */
+/**
+ * A response with up to this many results, events or messages has them copied out of the read buffer, so that
+ * they don't keep that whole buffer in memory.
+ */
 const MAX_COPIED_RESULTS = 8;
 
-/** Responses without bytes, which cannot share memory with the read buffer. */
+/**
+ * Frequent response types that have no byte array fields, and so cannot share memory with the read buffer.
+ */
 const WITHOUT_BYTES: ReadonlySet<ClientResponse["type"]> = new Set([
   "PutResponse",
   "PutManyResponse",

@@ -26,28 +26,44 @@
  * @module
  */
 
-/** The minimum interval between checks. A timeout can be late by this much. */
+/**
+ * The minimum interval between a connection's checks for timed-out requests. A timeout can be late by this
+ * much.
+ */
 const MIN_CHECK_INTERVAL_MS = 20;
-/** The maximum interval, which bounds how late an idle subscription is probed. */
+/**
+ * The maximum interval between a connection's checks for timed-out requests. It bounds how late an idle
+ * subscription is probed.
+ */
 const MAX_CHECK_INTERVAL_MS = 1_000;
-/** A check this late means that the client process itself was paused. */
+/**
+ * If a check for timed-out requests runs at least this late, the client process itself is taken to have been
+ * paused.
+ */
 const CLIENT_PAUSE_MS = 50;
 /**
- * Requests wait for this fraction of the attempt timeout at a connection that is already overdue. A call then
- * cycles quickly through the servers, and finds the one that connects first.
+ * If a connection is still not established after its connect timeout, a new request waits for it for only
+ * this fraction of the attempt timeout. A call then cycles quickly through the servers, and finds the one
+ * that connects first.
  */
 const OVERDUE_WAIT_FRACTION = 0.25;
 /** A connection that carries only subscriptions is pinged after this much idle time. */
 const SUBSCRIPTION_PROBE_MS = 2_000;
-/** Nodes send a progress notification every five seconds on an idle subscription. */
+/**
+ * How long a subscription waits for its next event or progress notification before it fails. Nodes send a
+ * progress notification every five seconds on an idle subscription.
+ */
 const SUBSCRIPTION_TIMEOUT_MS = 12_000;
 /**
- * A response cannot move to another node once it has started, so giving up early on a slow link gains
- * nothing.
+ * The longest that a paged read or a backup waits for its next page. It is long because a response cannot
+ * move to another node once it has started, so giving up early on a slow link gains nothing.
  */
 const PAGE_TIMEOUT_MS = 60_000;
 
-/** On the platform's monotonic clock. A write's deadline can advance while the write is pending. */
+/**
+ * When a call times out, on the platform's monotonic clock. A write's deadline can advance while the write is
+ * pending.
+ */
 export interface Deadline {
   readonly deadlineMs: number;
 }
@@ -70,8 +86,8 @@ export function fixedLimits(sinceMs: number, timeoutMs: number): WaitLimits {
 }
 
 /**
- * Every request is a `call` until a page arrives that is not its last. From then on, its call's deadline does
- * not apply.
+ * Selects the timeouts that apply to a pending request. Every request is a `call` until a page arrives that
+ * is not its last. From then on, the deadline that it was sent with does not apply.
  */
 export type RequestKind =
   /** Waits within the limits that it was sent with. */
@@ -89,24 +105,32 @@ export interface TimedRequest {
   readonly number: number;
   kind: RequestKind;
   limits: WaitLimits;
-  /** Starts at `sinceMs + maxSilenceMs`. Checks postpone it while there is a reason to keep waiting. */
+  /**
+   * When the request times out. Starts at `sinceMs + maxSilenceMs`, and is postponed while there is a reason
+   * to keep waiting, such as keepalives from the node.
+   */
   expiresMs: number;
 }
 
 export interface Expiry<Request> {
   readonly request: Request;
   readonly waitedMs: number;
-  /** Whether the node has sent anything meanwhile. */
+  /** Whether the node had sent data recently when the request expired, and so is slow rather than silent. */
   readonly isNodeAlive: boolean;
 }
 
-/** What to give up on. */
+/**
+ * The result of a timeout check: which requests the connection gives up on, or whether it fails altogether.
+ */
 export type CheckResult<Request> =
-  /** All requests, because connecting or forwarding is taking too long. */
+  /** Give up on all requests, because connecting or forwarding is taking too long. */
   | { readonly kind: "notOpen"; readonly waitedMs: number }
-  /** The connection, so that its other requests don't each wait out their timeout. */
+  /**
+   * The node is silent, so fail the whole connection. Its other requests then don't each wait out their
+   * timeout.
+   */
   | { readonly kind: "silent"; readonly waitedMs: number }
-  /** Only these requests, usually none. */
+  /** Give up on only the requests in `expiries`, which is usually empty. */
   | { readonly kind: "expired"; readonly expiries: readonly Expiry<Request>[] };
 
 export class Timeouts {
@@ -119,7 +143,10 @@ export class Timeouts {
   #hasReceived = false;
   /** When the latest response or page arrived. Keepalives and subscription events don't count. */
   #lastResponseMs = 0;
-  /** The number of the earliest request to receive one since the last check. */
+  /**
+   * The lowest number of any request that has received a response or page since the last check, or Infinity
+   * if none has. Requests with higher numbers count as queued behind it, and keep waiting.
+   */
   #firstResponded = Infinity;
   #nextCheckMs = Infinity;
   /** The end of the grace period after a pause of this process. Reset whenever data arrives. */
@@ -148,14 +175,15 @@ export class Timeouts {
   }
 
   /**
-   * The socket is connected, but the node must still connect to the target, and then wait for its response.
+   * Records that the socket is connected, and that forwarding is being set up. That gets two attempt
+   * timeouts, because the node must connect to the target node and then wait for the target's response.
    */
   onForwarding(nowMs: number): void {
     this.#lastContactMs = nowMs;
     this.#openByMs = nowMs + 2 * this.attemptTimeoutMs;
   }
 
-  /** Requests can be sent from now on. */
+  /** Records that the connection is open, so that requests can be sent from now on. */
   onOpen(nowMs: number): void {
     this.#lastContactMs = nowMs;
     this.#openSinceMs = nowMs;
@@ -169,15 +197,18 @@ export class Timeouts {
   }
 
   /**
-   * The latest data held a response or page for this request, so later requests have moved up the node's
-   * queue.
+   * Records that the latest data held a response or page for the request with this number. Later requests
+   * have then moved up the node's queue, so they keep waiting.
    */
   onResponse(number: number): void {
     this.#lastResponseMs = this.#lastContactMs;
     if (number < this.#firstResponded) this.#firstResponded = number;
   }
 
-  /** A large response is arriving slowly, and all others are queued behind it. */
+  /**
+   * Records that part of a large response has arrived. All pending requests count as queued behind that
+   * response, so they keep waiting.
+   */
   onPartialResponse(): void {
     // Record a response to request 0. Real requests are numbered from 1, so all count as queued behind it.
     this.onResponse(0);
@@ -219,8 +250,8 @@ export class Timeouts {
   }
 
   /**
-   * When to ping the node. Subscriptions get no keepalives, so alone they would take 12 s to notice a dead
-   * node.
+   * When to ping the node, or Infinity unless all pending requests are subscriptions. Subscriptions get no
+   * keepalives, so without the ping they would take 12 s to notice a dead node.
    */
   probeDueMs(requests: readonly TimedRequest[]): number {
     const onlySubscriptions = requests.length > 0 && requests.every(({ kind }) => kind === "subscription");
@@ -276,8 +307,9 @@ export class Timeouts {
   }
 
   /**
-   * A paused client did no I/O, so that time should not count against the node. Granted only once until data
-   * arrives; otherwise a busy client would never leave a frozen node.
+   * Grants the requests a grace period if this check is so late that the client process must have been
+   * paused. A paused client did no I/O, so that time should not count against the node. The grace period is
+   * granted only once until data arrives; otherwise a busy client would never leave a frozen node.
    */
   #allowForPause(nowMs: number, requests: readonly TimedRequest[]): void {
     const lateMs = nowMs - this.#nextCheckMs;
@@ -303,8 +335,9 @@ export class Timeouts {
   }
 
   /**
-   * Retrying at a node that makes progress would duplicate work, and lengthen its queue until every request
-   * timed out.
+   * Postpones the expiry of requests while the connection is still opening, or the node is alive or is
+   * responding to earlier requests. Retrying at a node that makes progress would duplicate work, and lengthen
+   * its queue until every request timed out.
    */
   #allowForProgress(requests: readonly TimedRequest[]): void {
     for (const request of requests) {
@@ -320,7 +353,7 @@ export class Timeouts {
   }
 }
 
-/** Never postpones a request beyond its deadline. */
+/** Postpones a request's expiry until `untilMs`, but never beyond its deadline. */
 function postpone(request: TimedRequest, untilMs: number): void {
   request.expiresMs = Math.max(request.expiresMs, Math.min(untilMs, request.limits.deadline.deadlineMs));
 }

@@ -12,7 +12,10 @@ import { runtimePlatform } from "./runtimes.ts";
 
 /** Requires all servers to be nodes of one cluster, so that a redirect cannot leak the token to another. */
 class ClusterCheck {
-  /** If empty, the first server's cluster name is pinned. */
+  /**
+   * The cluster name that server certificates must have. If it is empty, the name in the first server's
+   * certificate is pinned.
+   */
   #cluster: string;
 
   constructor(cluster: string) {

@@ -29,7 +29,10 @@ export class TransactionIds {
   }
 }
 
-/** Does not validate: callers must compare the id of the request that they find. */
+/**
+ * Converts a base-36 transaction id back to its request number. Does not validate the id, so a caller that
+ * looks up a request by that number must compare the request's id too.
+ */
 export function parseTransactionId(id: string): number {
   let number = 0;
   for (let i = 0; i < id.length; i++) {

@@ -4,7 +4,10 @@
  * @module
  */
 
-/** Changes the year, weekday, hour and minute. */
+/**
+ * How far the altered clocks are ahead: 400 days and just over five hours, which changes the year, weekday,
+ * hour and minute.
+ */
 const LATER_MS = 86_400_000 * 400 + 19_000_000;
 const TEMPORAL_CLOCKS = [
   "instant",

@@ -46,7 +46,11 @@ export function checkQueryIsolation({ create, commands, queries }: CheckContext)
   }
 }
 
-/** A follower may install a snapshot while it is serving a long query. */
+/**
+ * Checks that `restore()` during an open query does not change the query's results, and that finishing the
+ * query does not change the restored state. A follower may install a snapshot while it is serving a long
+ * query.
+ */
 export function checkQueryAcrossRestore(context: CheckContext): string | undefined {
   const { create, commands, queries } = context;
   const half = commands.length >>> 1;
@@ -77,13 +81,16 @@ function changesResults(host: MachineHost, query: Uint8Array, interleave: () => 
   return first.done !== true && hashChunks([first.value, ...drain(iterator)]) !== expected;
 }
 
-/** A snapshot or a query. */
+/** A way to read a state machine piece by piece: taking a snapshot, or running a query. */
 interface Reader {
   readonly name: string;
   readonly read: (host: MachineHost) => Iterable<Uint8Array>;
 }
 
-/** A snapshot may start during a query. If it shared the query's view, it would miss acknowledged writes. */
+/**
+ * Checks that overlapping queries and snapshots each reflect the state at their own start. A snapshot may
+ * start during a query, and if it shared the query's view, it would miss acknowledged writes.
+ */
 export function checkConcurrentReaders(context: CheckContext): string | undefined {
   const snapshot: Reader = { name: "a snapshot", read: ({ machine }) => machine.snapshot() };
   const queries = context.queries.map((query): Reader => ({
@@ -100,8 +107,8 @@ export function checkConcurrentReaders(context: CheckContext): string | undefine
 }
 
 /**
- * Applies commands around each reader's start and end, and compares with an instance that has no open
- * readers.
+ * Checks one pair of overlapping readers (snapshots or queries). Applies commands around each reader's start
+ * and end, and compares the results with those of a state machine that has no open readers.
  */
 function checkOverlap(
   context: CheckContext,

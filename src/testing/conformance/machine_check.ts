@@ -103,7 +103,10 @@ export function checkStateMachine(create: () => StateMachine, samples: StateMach
   }
 }
 
-/** Treats an exception as a violation. The top stack frame identifies the failing method. */
+/**
+ * Runs one rule's check, and treats an exception as a violation. The description then includes the top stack
+ * frame, which identifies the failing method.
+ */
 function attempt(
   findViolation: MachineRule["findViolation"],
   context: CheckContext,

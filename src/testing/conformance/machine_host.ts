@@ -20,11 +20,17 @@ import {
 /** Copies a command, query or page before it is passed to the state machine. */
 export type CopyInput = (bytes: Uint8Array) => Uint8Array;
 
-/** Odd, because a node does not align its buffers. */
+/**
+ * How many unrelated bytes surround an input on each side, when it is passed as a view into a larger buffer.
+ * The number is odd, because a node does not align its buffers.
+ */
 const MARGIN_BYTES = 19;
 const FOREIGN_BYTE = 0x5a;
 
-/** On a node, commands, queries and pages may be views into larger buffers. */
+/**
+ * Copies bytes into the middle of a larger buffer, and returns a view of them. On a node, commands, queries
+ * and pages may be such views.
+ */
 export function inLargerBuffer(bytes: Uint8Array): Uint8Array {
   const end = MARGIN_BYTES + bytes.length;
   const buffer = new Uint8Array(end + MARGIN_BYTES).fill(FOREIGN_BYTE, 0, MARGIN_BYTES).fill(
@@ -38,12 +44,15 @@ export function inLargerBuffer(bytes: Uint8Array): Uint8Array {
 const INITIAL_CONTEXT: EntryContext = { index: 0, ...NO_TIME };
 
 export class MachineHost {
-  /** Direct access to the members that take no arguments. */
+  /**
+   * The state machine under test, limited to the members that take no arguments and so are safe to use
+   * directly.
+   */
   readonly machine: Pick<StateMachine, "name" | "digest" | "sizeBytes" | "nextDeadline" | "snapshot">;
   readonly #machine: StateMachine;
   readonly #copyInput: CopyInput;
   #appliedCount = 0;
-  /** The context of the last entry. */
+  /** The log index and times of the last applied entry. */
   #context = INITIAL_CONTEXT;
 
   constructor(machine: StateMachine, copyInput: CopyInput = inLargerBuffer) {
@@ -51,7 +60,10 @@ export class MachineHost {
     this.#copyInput = copyInput;
   }
 
-  /** Applies a command as the next entry. Time advances before the first command of each batch. */
+  /**
+   * Applies a command as the next log entry. Time advances first, unless the command shares its timestamp
+   * with the previous one, as commands in a batch do.
+   */
   apply(command: Uint8Array): Uint8Array {
     this.wait();
     return this.#callApply(command);
@@ -70,7 +82,10 @@ export class MachineHost {
     }
   }
 
-  /** Does not advance time, so any state change comes from the command. */
+  /**
+   * Applies a command as the next log entry without advancing time, so that any state change comes from the
+   * command.
+   */
   applyWithoutTime(command: Uint8Array): Uint8Array {
     this.#context = { ...this.#context, index: entryContextAt(this.#appliedCount++).index };
     return this.#callApply(command);
@@ -94,7 +109,10 @@ export class MachineHost {
     return this.#machine.query(this.#copyInput(query));
   }
 
-  /** As on a node, the query gets its own buffer, because the state machine may retain it. */
+  /**
+   * Subscribes to the state machine, if it supports subscriptions. As on a node, the query gets its own
+   * buffer, because the state machine may retain it.
+   */
   subscribe(query: Uint8Array, changed: () => void): Subscription | undefined {
     return this.#machine.subscribe?.(new Uint8Array(query), changed);
   }
@@ -132,11 +150,15 @@ export class MachineHost {
 }
 
 /**
- * Gaps between commands grow from 1 ms to several weeks and then repeat, so that short and long timers fire.
+ * The simulated time between commands, which grows by `factor` per command and starts over after `count`
+ * commands. The gaps range from 1 ms to several weeks, so that both short and long timers fire.
  */
 const PAUSES = { factor: 1.45, count: 60 };
 
-/** The last `length` of each `every` commands form a batch and share a timestamp. */
+/**
+ * Which commands are simulated as a batch with one timestamp: the last `length` commands in each group of
+ * `every`.
+ */
 const BATCHES = { every: 7, length: 3 };
 
 /** Wall-clock time moves back once in this many commands, as it does when clocks are corrected. */

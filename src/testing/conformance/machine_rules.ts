@@ -35,13 +35,19 @@ import {
   checkResultBuffers,
 } from "./memory_rules.ts";
 
-/** Node-local calls are interleaved once per this many commands, to keep the check fast. */
+/**
+ * The check for node-local calls (queries, snapshots and `prefetch()`) makes them only once per this many
+ * commands, to stay fast.
+ */
 const RUN_COMMANDS = 16;
 
 export interface MachineRule {
   /** The requirement, as shown in errors. */
   readonly rule: string;
-  /** Whether it passes the sample queries to `subscribe()`. */
+  /**
+   * Whether to suggest setting `subscriptionQueries` if the rule's check throws, since `subscribe()` may have
+   * rejected the sample queries.
+   */
   readonly subscribes?: boolean;
   readonly findViolation: (context: CheckContext) => string | undefined;
 }
@@ -55,7 +61,7 @@ export const APPLY_RULES: readonly MachineRule[] = [{
   findViolation: checkResults,
 }];
 
-/** In the order in which violations are best fixed. */
+/** All rules of the state machine contract, in the order in which their violations are best fixed. */
 export const MACHINE_RULES: readonly MachineRule[] = [
   { rule: `name must be a string of 1 to ${MAX_MACHINE_NAME_BYTES} B`, findViolation: checkName },
   {
@@ -239,7 +245,10 @@ function checkRestore(context: CheckContext): string | undefined {
   );
 }
 
-/** Applies no commands after the restore, because one might set the timer again. */
+/**
+ * Checks that a state machine's pending timers still fire after `restore()`. After the restore it only
+ * advances time, because a command might set the timer again.
+ */
 function checkDeadlineRestored({ create, commands }: CheckContext): string | undefined {
   // Restore at two points: right after the first command that sets a timer, and halfway through the commands.
   // The simulated gaps between commands keep growing, so a short timer is rarely still pending at the halfway
@@ -355,7 +364,10 @@ function checkSubscribeReadOnly(context: CheckContext): string | undefined {
     );
 }
 
-/** Also sends the commands as queries, because a client can send arbitrary bytes. */
+/**
+ * Checks that passing each query to `send` leaves the state unchanged. Also sends the commands as queries,
+ * because a client can send arbitrary bytes.
+ */
 function checkReadOnly(
   context: CheckContext,
   queries: readonly Uint8Array[],
@@ -454,11 +466,15 @@ function checkSubscriberIsolation(
   }
 }
 
-/** Far more events than a sequence can produce. Keeps an endless subscription from hanging the check. */
+/**
+ * The most calls of a subscription's `next()` in a row, which keeps an endless subscription from hanging the
+ * check. It is far more than the number of events that a command sequence can produce.
+ */
 const MAX_NEXT_CALLS = 100_000;
 
 /**
- * Stops at the first value that is not a Uint8Array, because a `null` meaning "no event" would repeat
+ * Returns a subscription's pending events, each passed through `keep`. Stops at the first value that is not a
+ * Uint8Array, and includes it for the caller to report, because a `null` meaning "no event" would repeat
  * forever.
  */
 function drainEvents(subscription: Subscription, keep = (events: Uint8Array) => events): Uint8Array[] {
@@ -476,17 +492,23 @@ function drainEvents(subscription: Subscription, keep = (events: Uint8Array) => 
   return events;
 }
 
-/** Comparing copied events with uncopied ones exposes buffer reuse. */
+/**
+ * Copies an event as it is received. Comparing copied events with uncopied ones exposes a state machine that
+ * reuses a buffer.
+ */
 function copyBytes(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes); // Buffer.slice() would not copy
 }
 
-/** `at` is the index of the run's first command. */
+/**
+ * Makes node-local calls, such as queries, before each group of `RUN_COMMANDS` commands is applied. `at` is
+ * the index of the group's first command.
+ */
 type BeforeRun = (host: MachineHost, at: number) => unknown;
 
 /**
- * Queries, subscriptions and snapshots are local to a node. If they influence a later command, that node
- * diverges.
+ * Checks that queries, subscriptions, snapshots and `prefetch()` do not affect the results of commands or the
+ * state. These calls are local to a node, so if they influenced a later command, that node would diverge.
  */
 function checkNodeLocalCalls(context: CheckContext): string | undefined {
   const { create, commands, queries, subscriptionQueries } = context;

@@ -14,7 +14,9 @@ import {
   observeState,
 } from "./check_context.ts";
 
-/** Fills a command after it is applied, to simulate buffer reuse. */
+/**
+ * The byte with which a command's buffer is filled after the command is applied, to simulate buffer reuse.
+ */
 const OVERWRITTEN = 0xa5;
 
 export function checkByteOffset(context: CheckContext): string | undefined {
@@ -65,7 +67,10 @@ function recordOutcomes(
   ];
 }
 
-/** If a command shares the log's memory, a leader would replicate the modified bytes. */
+/**
+ * Checks that `requiredLevel()`, `prefetch()` and `apply()` do not modify a command's bytes. If a command
+ * shares the log's memory, a leader would replicate the modified bytes.
+ */
 export function checkCommandUnmodified({ create, commands }: CheckContext): string | undefined {
   let input: Uint8Array | undefined;
   const host = create((bytes) => input = inLargerBuffer(bytes));
@@ -109,7 +114,10 @@ export function checkCommandNotRetained(context: CheckContext): string | undefin
   );
 }
 
-/** A node pulls several results before sending them. */
+/**
+ * Checks that a query's result does not change when later results are read. A node pulls several results
+ * before sending them, so they must not reuse a buffer.
+ */
 export function checkResultBuffers({ create, commands, queries }: CheckContext): string | undefined {
   const host = create();
   host.applyAll(commands);

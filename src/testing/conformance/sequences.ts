@@ -8,11 +8,17 @@ import { MAX_COMMAND_BYTES, MAX_RESULT_BYTES } from "../../../packraft/mod.ts";
 
 const MAX_SEQUENCE_COMMANDS = 60;
 const MAX_NOISE_BYTES = 40;
-/** Too long to echo in a result. */
+/** The length of a long test command, which is too long for a state machine to echo in a result. */
 const LONG_BYTES = 2 * MAX_RESULT_BYTES;
-/** Overflows a 16-bit length and the limit on function arguments. */
+/**
+ * The length of a very long test command. It overflows a 16-bit length field, and exceeds the limit on
+ * function arguments if the bytes are spread into a call.
+ */
 const VERY_LONG_BYTES = 192 * 1024;
-/** Bounds the number of padded variants of a long sample. */
+/**
+ * The maximum number of offsets at which padding is inserted into one sample command. It bounds the number of
+ * padded variants of a long sample.
+ */
 const MAX_PADDING_OFFSETS = 32;
 
 type RandomInt = (limit: number) => number;
@@ -42,7 +48,10 @@ function mixedSequence(samples: readonly Uint8Array[], seed: number): Uint8Array
   ];
 }
 
-/** Pads every sample, because each kind of command may have its own parser. */
+/**
+ * Returns the samples, followed by oversized commands: random bytes and padded samples. Every sample is
+ * padded, because each kind of command may have its own parser.
+ */
 function longSequence(samples: readonly Uint8Array[], seed: number): Uint8Array[] {
   const randomInt = createRandom(seed);
   return [
@@ -55,8 +64,9 @@ function longSequence(samples: readonly Uint8Array[], seed: number): Uint8Array[
 }
 
 /**
- * Sequences in which one command may return what others have stored, as a queue's pop does. Each sample is
- * padded at several offsets, because padding at the end would only make a format such as JSON invalid.
+ * Yields command sequences that try to provoke an oversized result: one command may return what others have
+ * stored, as a queue's pop does. Each sample is padded at several offsets, because padding at the end would
+ * only make a format such as JSON invalid.
  */
 export function* largeResultSequences(samples: readonly Uint8Array[]): Generator<Uint8Array[]> {
   for (const sample of samples) {
