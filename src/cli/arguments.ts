@@ -17,18 +17,27 @@ export interface Option<Value = unknown> {
   readonly summary: string;
   readonly parse: Parser<Value>;
   readonly required?: true;
-  /** Overrides a safety check, so it is never suggested for a mistyped name. */
+  /**
+   * Whether the option is risky, such as one that overrides a safety check. Such an option is never suggested
+   * for a mistyped name.
+   */
   readonly destructive?: boolean;
   /** The environment variable that supplies the value if the option is absent. */
   readonly variable?: string;
-  /** The values of a repeatable option are joined with NUL, which no argument can contain. */
+  /**
+   * Whether the option may be given more than once. Its values are then joined with NUL, which no argument
+   * can contain.
+   */
   readonly repeatable?: boolean;
 }
 
-/** `source` is the flag, variable or parameter that an error should name. */
+/**
+ * Converts the text of an argument to its value, and throws if the text is invalid. `source` is the flag,
+ * variable or parameter that an error should name.
+ */
 export type Parser<Value> = (text: string, source: string) => Value;
 
-/** By name. The flag of `ifVersion` is `--if-version`. */
+/** A set of option definitions, keyed by camel-case name. The flag of `ifVersion` is `--if-version`. */
 export type Options = Readonly<Record<string, Option>>;
 
 /** The parsed values of some options. `sources` has the text of each value, and its flag or variable. */
@@ -57,18 +66,21 @@ export function isFromVariable({ sources }: Pick<Arguments<Options>, "sources">,
   return sources?.[name]?.name.startsWith("--") === false;
 }
 
-/** `name` is the flag without its dashes. */
+/**
+ * An option with its two names: `key` is the camel-case key, and `name` is the flag without its leading
+ * dashes.
+ */
 export type NamedOption = Option & { readonly key: string; readonly name: string };
 
-/** Adds `--help`, which every command has. */
+/** Lists the options with their names, and adds `--help`, which every command has. */
 export function listOptions(options: Options): NamedOption[] {
   return Object.entries({ ...options, help: flag("show this help") })
     .map(([key, option]) => ({ ...option, key, name: toFlag(key).slice(2) }));
 }
 
 /**
- * Throws a {@linkcode UsageError} for an unknown or repeated option, an invalid value, or a flag with a
- * value.
+ * Parses a command's arguments into option values (`args`) and positional arguments (`words`). Throws a
+ * {@linkcode UsageError} for an unknown or repeated option, an invalid value, or a boolean flag with a value.
  *
  * @param findHint returns a hint for an unknown option
  * @param helpPage the command that lists the valid options
@@ -141,7 +153,10 @@ function parseValues(given: Record<string, (string | boolean)[]>, known: readonl
 /** Prefixed to positionals, values and unknown options so that `parseArgs` does not interpret them. */
 const MARK = ":";
 
-/** Normalizes a known option to lower case, and marks everything else. */
+/**
+ * Prepares an argument for `parseArgs`. Normalizes a known option to lower case, and prefixes everything else
+ * with {@linkcode MARK}, so that `parseArgs` does not interpret it.
+ */
 function escapeArgument(arg: string, known: readonly NamedOption[]): string {
   if (!arg.startsWith("--")) return MARK + arg;
   const [spelling = "", ...rest] = arg.split("=");
@@ -165,7 +180,7 @@ const TOKEN_OPTION_MESSAGE =
   "--token is not supported because command lines are visible to other users; use DRAFTY_TOKEN " +
   "or --token-file";
 
-/** `-5` and `-` are positional arguments. */
+/** Whether an argument is spelled like an option. `-5` and `-` are positional arguments. */
 export function isOption(arg: string): boolean {
   return /^--?[A-Za-z]/.test(arg) || /^--./s.test(arg);
 }

@@ -16,7 +16,7 @@ export interface CommandText<O extends Options = Options> {
   readonly name: string;
   /** Other names for the command. */
   readonly aliases?: readonly string[];
-  /** Can lose data or a member, so it is never suggested for a mistyped name. */
+  /** Whether the command can lose data or a member. Such a command is never suggested for a mistyped name. */
   readonly destructive?: boolean;
   readonly summary: string;
   /** The arguments of the command. `[X]` is optional, and `X...` takes all words that follow. */
@@ -37,13 +37,13 @@ export interface CommandText<O extends Options = Options> {
 
 export interface Context<O extends Options = Options> extends Output {
   readonly args: Arguments<O>;
-  /** One for each parameter. Their number has been checked. */
+  /** The positional arguments. Their number has been checked against the command's `parameters`. */
   readonly words: readonly string[];
 }
 
 /**
- * A command that hands the terminal to a node or a program has no result to print, and returns only its exit
- * code.
+ * What a command returns: a result to print, or only an exit code. A command that hands the terminal to a
+ * node or a program has no result to print.
  */
 type Outcome = Result | number | Promise<Result | number>;
 
@@ -53,17 +53,21 @@ interface ClientSettings {
   /** Whether the command keeps its connection open for multiple requests. */
   readonly longRunning?: boolean;
   /**
-   * Whether the command is about the node that it reaches, so that no other can stand in for a selected one.
+   * Whether the command concerns the particular node that it reaches, as `ping` does. If the selected node is
+   * down, such a command fails instead of trying another node.
    */
   readonly isAboutNode?: boolean;
   /** Why the command is unavailable in the REPL. */
   readonly unavailableInRepl?: string;
-  /** The shared options that would have no effect. */
+  /** The shared client options that the command does not accept, because they would have no effect. */
   readonly without?: readonly (keyof typeof CLIENT_OPTIONS)[];
 }
 
 export interface Command extends CommandText, ClientSettings {
-  /** Its context must be a {@linkcode ClientContext}. */
+  /**
+   * Whether the command needs a connection to a cluster. If so, `run` must be given a
+   * {@linkcode ClientContext}.
+   */
   readonly isClient?: boolean;
   run(context: Context): Outcome;
 }
@@ -72,7 +76,7 @@ export type ClientContext<O extends Options = Record<never, never>> =
   & Context<O & typeof CLIENT_OPTIONS>
   & Connection;
 
-/** For commands that may read or write the entire store. */
+/** The default timeout of commands that may read or write the entire store. */
 export const LONG_TIMEOUT_MS = 10 * 60_000;
 
 export function defineCommand<O extends Options>(
@@ -97,7 +101,7 @@ export function defineClientCommand<O extends Options>(
 /** A valid command line. */
 export interface Invocation extends Pick<Context, "args" | "words"> {
   readonly command: Command;
-  /** Whether it was written as `drafty client COMMAND`. */
+  /** Whether the command line was written as `drafty client COMMAND`. */
   readonly hasClientPrefix?: boolean;
 }
 
@@ -111,8 +115,8 @@ export async function runCommand({ command, args, words }: Invocation, io: CliIo
 }
 
 /**
- * Each key lists the first words of a module's commands and aliases, so that a command loads only its own
- * module.
+ * Maps command names to functions that import the commands' modules. Each key lists the first words of a
+ * module's commands and aliases, so that a command loads only its own module.
  */
 export type CommandTable = Readonly<Record<string, () => Promise<{ default: readonly Command[] }>>>;
 

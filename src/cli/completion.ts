@@ -8,7 +8,10 @@ import { type CommandTable, findCommand, firstWords, loadCommands, nextWords } f
 
 export interface Candidates {
   readonly choices: readonly { readonly name: string; readonly summary: string }[];
-  /** If the word is a value instead: its placeholder in the help, such as FILE or K. */
+  /**
+   * Set if the word being completed is a value, not one of `choices`: the value's placeholder in the help,
+   * such as FILE or K.
+   */
   readonly placeholder?: string;
 }
 

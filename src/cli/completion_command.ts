@@ -9,7 +9,10 @@ import { findCandidates } from "./completion.ts";
 import { EXIT_CODES } from "./errors.ts";
 import { oneOf } from "./values.ts";
 
-/** A candidate is a line with a word, a tab and a summary. Exit code 1 asks the shell to complete a path. */
+/**
+ * The completion script for each shell. A script calls `drafty completion`, which prints one candidate per
+ * line: a word, a tab and a summary. Exit code 1 asks the shell to complete a path instead.
+ */
 const SCRIPTS = {
   bash: `_drafty() {
   local found

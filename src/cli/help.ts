@@ -18,7 +18,7 @@ import { UsageError } from "./errors.ts";
 import { CLIENT_OPTIONS } from "./options.ts";
 import { wrapLine, wrapList, wrapText } from "./terminal/word_wrap.ts";
 
-/** The width if there is no terminal. */
+/** The width of help text if there is no terminal. */
 const DEFAULT_COLUMNS = 80;
 const MAX_COLUMNS = 100;
 

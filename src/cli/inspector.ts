@@ -8,11 +8,14 @@
  */
 import { onSignal } from "../platform/operating_system.ts";
 
-/** Deno's handler may run before or after ours. */
+/**
+ * The delays after SIGUSR1 at which the inspector is closed again, because Deno's handler, which opens it,
+ * may run before or after ours.
+ */
 const RETRY_DELAYS_MS = [0, 20, 200];
 /**
- * PID 1 must install its SIGTERM listener before any other (see `stop_signals.ts`). Deno arms its handler at
- * 500 ms.
+ * How long a process that runs as PID 1 waits before it listens for SIGUSR1. PID 1 must install its SIGTERM
+ * listener before any other (see `stop_signals.ts`), and Deno arms its own SIGUSR1 handler only at 500 ms.
  */
 const PID_1_DELAY_MS = 300;
 

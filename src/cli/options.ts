@@ -57,7 +57,7 @@ export const TUPLES =
   `A key that starts with [ is a Deno KV tuple key, written as JSON: '["users",1]'. Use {"bigint":"7"} and
 {"hex":"00ff"} for bigint and binary parts. With --db, users/1 means '["users","1"]'.`;
 
-/** A version or a revision. */
+/** Defines an option whose value is a point in history: a version or a revision. */
 export function pointOption(summary: string) {
   return option("POINT", summary, (text, source) => parsePointText(source, text));
 }

@@ -1,5 +1,5 @@
 /**
- * The one printer, which shows results as text or JSON, and the one confirmation prompt.
+ * The output layer that commands share: printing results as text or JSON, and asking for confirmation.
  *
  * @module
  */
@@ -9,16 +9,22 @@ import { jsonText, printable } from "./formats/render.ts";
 import type { CliIo } from "./terminal/io.ts";
 
 export interface Result {
-  /** For standard output with `--json`. */
+  /** The value to print on standard output with `--json`. */
   readonly json?: unknown;
-  /** For standard output otherwise. Pass stored values as bytes: they are escaped on a terminal. */
+  /**
+   * What to print on standard output without `--json`. Pass stored values as bytes: they are escaped on a
+   * terminal.
+   */
   readonly text?: string | Uint8Array;
   /**
    * A line for standard error. With `--json`, it is printed there as `{"note": …}`, unless this result has a
    * `json` form, which must then carry the same facts.
    */
   readonly note?: string;
-  /** The note's facts, as further fields of that object. */
+  /**
+   * Further fields for the `{"note": …}` object that is printed with `--json`, which give the note's facts in
+   * machine-readable form.
+   */
   readonly noteFields?: object;
   readonly exitCode?: number;
 }
@@ -36,17 +42,24 @@ export interface ItemFormat<Item> {
 export interface Question {
   /** Says how much is affected, and whether that can be undone. Returns undefined if nothing is at stake. */
   describe(): string | undefined | Promise<string | undefined>;
-  /** Must be typed instead of "y". */
+  /** A name that the user must type to confirm, instead of "y". */
   readonly name?: string;
-  /** Whether a script must answer on standard input, or pass `--yes`. By default, it is not asked. */
+  /**
+   * What to do if there is no terminal and no `--yes`: "ask" reads the answer from standard input, and
+   * "refuse" fails the command. By default, the command proceeds without asking. With `--json`, "refuse"
+   * applies even on a terminal.
+   */
   readonly withoutTerminal?: "ask" | "refuse";
 }
 
 export interface Output {
   readonly io: CliIo;
-  /** For what a command reports before it returns its result. */
+  /** Prints a result now, for what a command reports before it returns its final result. */
   print(result: Result): void;
-  /** For a result that is too large to hold, or never ends. Resolves to the number of items. */
+  /**
+   * Prints items incrementally, for a result that is too large to hold in memory, or never ends. Resolves to
+   * the number of items.
+   */
   printEach<Item>(items: AsyncIterable<Item> | Iterable<Item>, format: ItemFormat<Item>): Promise<number>;
   /** Rejects unless the user agrees or passed `--yes`. */
   confirm(question: Question): Promise<void>;

@@ -16,8 +16,8 @@ const PERMISSIONS = [
 ];
 
 /**
- * Without the first three, V8 discards the optimized code of an idle node, and the next burst of requests
- * runs cold.
+ * The V8 flags that drafty runs with. Without the first three, V8 discards the optimized code of an idle
+ * node, and the next burst of requests runs cold.
  *
  * The last bounds garbage. V8 sizes its heap for the host rather than the container, and on a large host lets
  * it grow to four times its live size between full collections. See `docs/operating/memory.md` for the
@@ -65,7 +65,10 @@ function displayPath(path: string): string {
   return shellWord(path.startsWith(here) ? `./${path.slice(here.length)}` : path);
 }
 
-/** The executable bundle is self-contained and has no JavaScript file extension. */
+/**
+ * Whether the main module at `path` is the self-contained executable bundle, which is recognized by having no
+ * JavaScript or TypeScript file extension.
+ */
 function isScript(path: string): boolean {
   return !/\.[cm]?[jt]s$/.test(path);
 }

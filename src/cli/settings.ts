@@ -16,7 +16,7 @@ import { environmentVariable } from "./environment.ts";
 import { UsageError } from "./errors.ts";
 import type { ClientArguments } from "./options.ts";
 
-/** Options that are short for `--set SETTING=VALUE`. */
+/** Maps each option that is short for `--set SETTING=VALUE` to its setting. */
 const SHORTHANDS = { data: "storage.directory", nodes: "nodes", ca: "tls.ca" };
 
 export interface SettingArguments

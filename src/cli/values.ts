@@ -16,7 +16,7 @@ export function rejectValue(text: string, source: string, expected: string): nev
   throw new UsageError(`invalid ${source} ${text}: expected ${expected}`);
 }
 
-/** The bounds are inclusive. */
+/** Returns a parser for an integer from `min` to `max`, both inclusive. */
 export function integer(min: number, max = Number.MAX_SAFE_INTEGER): Parser<number> {
   return (text, source) => {
     const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
@@ -36,7 +36,10 @@ export function duration(minMs = 1, maxMs = MAX_TTL_MS): Parser<number> {
   };
 }
 
-/** The exact inverse of {@linkcode duration}. */
+/**
+ * Formats milliseconds in the largest unit that divides them exactly, such as `90s`. The exact inverse of
+ * {@linkcode duration}.
+ */
 export function toDurationText(ms: number): string {
   const [unit, unitMs] = UNITS_MS.find(([, unitMs]) => ms % unitMs === 0) ?? ["ms", 1];
   return `${ms / unitMs}${unit}`;
@@ -89,7 +92,10 @@ export function parseNodeId(text: string, source = "node"): number {
   rejectValue(text, source, `a node ID from 1 to ${MAX_NODE_ID}`);
 }
 
-/** The ID of the node to run. A StatefulSet numbers its pods from 0, so the pod drafty-0 is node 1. */
+/**
+ * Parses the ID of the node to run. An environment variable may instead hold the name of a StatefulSet pod.
+ * Pods are numbered from 0, so drafty-0 is node 1.
+ */
 export function parseOwnNodeId(text: string, source: string): number {
   if (source.startsWith("--")) return parseNodeId(text, source);
   const id = isNodeId(text) ? Number(text) : Number(/^[a-z\d][a-z\d.-]*-(\d+)$/.exec(text)?.[1]) + 1;
@@ -97,7 +103,7 @@ export function parseOwnNodeId(text: string, source: string): number {
   rejectValue(text, source, `a node ID from 1 to ${MAX_NODE_ID}, or a pod name such as drafty-0`);
 }
 
-/** Checks only the syntax, not the range. */
+/** Whether `text` is written like a node ID. Checks only the syntax, not the range. */
 export function isNodeId(text: string): boolean {
   return /^[1-9]\d{0,4}$/.test(text);
 }

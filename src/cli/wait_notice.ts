@@ -8,7 +8,10 @@ import { printable } from "./formats/render.ts";
 import { EXPLAIN_HINT } from "./hints.ts";
 import type { CliIo } from "./terminal/io.ts";
 
-/** Silent with `--json`, where standard error carries only the final error object. */
+/**
+ * Returns a function that prints "waiting for the cluster" with a reason on standard error. It prints nothing
+ * with `--json`, where standard error carries only JSON.
+ */
 export function createWaitNotice(
   io: Pick<CliIo, "err">,
   args?: { readonly json?: boolean },
@@ -17,7 +20,10 @@ export function createWaitNotice(
   return (reason) => io.err(`waiting for the cluster: ${printable(reason)}; ${EXPLAIN_HINT}\n`);
 }
 
-/** For commands that poll the nodes: calls `notify` on the same schedule as a client does, until disposed. */
+/**
+ * Calls `notify` periodically until disposed, on the schedule of a client's "waiting for the cluster"
+ * notices. For commands that poll the nodes themselves.
+ */
 export function whileWaiting(notify: () => void): Disposable {
   const endWait = new WaitMonitor(runtimePlatform(), notify).start();
   return { [Symbol.dispose]: () => endWait(true) };

@@ -31,7 +31,7 @@ export interface TlsConfig {
   readonly ca: string;
   /** The node's certificate. Clients do not need it. */
   readonly cert?: string;
-  /** The private key for that certificate. */
+  /** The private key for the node's certificate. */
   readonly key?: string;
   /** Whether nodes also accept and open plaintext connections, for migrating a running cluster to TLS. */
   readonly optional: boolean;
@@ -54,17 +54,20 @@ export interface ClusterConfig {
    * slow.
    */
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
-  /** How long an idle peer connection stays open, in ms. 0 is one-shot mode. */
+  /** How long an idle peer connection stays open, in ms. 0 is one-shot mode: connect, send, close. */
   readonly lingerMs: number;
   /** Whether a node accepts console connections from its own host. */
   readonly consoleEnabled: boolean;
-  /** Whether the nodes log their messages. */
+  /** Whether the nodes log the messages that they exchange with peers and clients. */
   readonly logMessages: boolean;
   /** Whether logs use the courteous classroom wording. */
   readonly polite: boolean;
   /** Where clients send reads. Both choices are linearizable. */
   readonly readFrom: "leader" | "any";
-  /** When `Deno.openKv(url)` is directed to another node, so that it survives the failure of either. */
+  /**
+   * When a node directs a `Deno.openKv(url)` client to another node, so that the client survives the failure
+   * of either node. "auto" does so only if the URL is the node's advertised address.
+   */
   readonly kvFailover: "auto" | "always" | "never";
   /** The version that the etcd API reports. */
   readonly etcdVersion: string;
@@ -82,7 +85,10 @@ export interface ClusterConfig {
   readonly storageDirectory: string;
   /** The approximate size of a write-ahead log segment. */
   readonly segmentBytes: number;
-  /** The log growth that triggers a snapshot. The size of the stored data applies if it is larger. */
+  /**
+   * The growth of the log, in bytes, that triggers a snapshot. If the stored data is larger, its size is the
+   * threshold instead. A node may take a snapshot sooner when writes pause.
+   */
   readonly snapshotAfterBytes: number;
   /** This node's storage quota. If absent, it is derived from the available memory. */
   readonly quotaBytes?: number | undefined;

@@ -66,7 +66,7 @@ export class Table {
     );
   }
 
-  /** Both bounds are inclusive. */
+  /** Returns the integer at `key`, and throws if it is missing or out of range. Both bounds are inclusive. */
   integer(key: string, limits: { min: number; max: number; typeName: string }): number {
     return this.#integer(key, this.#values[key], limits);
   }
@@ -148,7 +148,7 @@ export class Table {
 
 const MAX_SHOWN_CHARACTERS = 60;
 
-/** "a, b or c". */
+/** Joins words as alternatives: "a, b or c". */
 function formatChoices(words: readonly string[]): string {
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
 }

@@ -14,12 +14,18 @@ export interface Limits {
   readonly clientConnections: number | undefined;
   /** Maximum authenticated connections on the HTTP port. */
   readonly httpConnections: number | undefined;
-  /** How much of each pool one non-admin token may hold, as a percentage of what the other tokens leave. */
+  /**
+   * How much of each connection or memory pool the clients of one non-admin token may hold, as a percentage
+   * of the capacity that other tokens are not using.
+   */
   readonly tokenPercent: number;
 }
 
 const MIB = 1024 * 1024;
-/** Fits the smallest useful pools (`src/runtime/memory/memory_pools.ts`). */
+/**
+ * The lowest allowed `limits.memory_bytes`. It fits the smallest useful memory pools
+ * (`src/runtime/memory/memory_pools.ts`).
+ */
 export const MIN_MEMORY_BYTES = 120 * MIB;
 const CONNECTIONS = { min: 16, max: 1_000_000, typeName: "an integer" };
 
@@ -39,7 +45,11 @@ export const DEFAULT_LIMITS: Limits = {
   tokenPercent: 75,
 };
 
-/** @throws {ConfigError} for the first invalid setting */
+/**
+ * Validates the `[limits]` table.
+ *
+ * @throws {ConfigError} for the first invalid setting
+ */
 export function parseLimits(table: Table): Limits {
   table.allowOnly(Object.keys(SETTINGS.limits));
   const read = (key: string) => table.has(key) ? table.integer(key, LIMIT_RANGES[key]!) : undefined;

@@ -13,7 +13,9 @@ import { directoryPrefix, isAbsolutePath, withSlashes } from "./paths.ts";
 
 /** The default configuration file, relative to the working directory. */
 export const DEFAULT_CONFIG_PATH = "cluster.toml";
-/** Keeps a mistyped path to a huge file from exhausting memory. */
+/**
+ * The maximum size of a configuration file. It keeps a mistyped path to a huge file from exhausting memory.
+ */
 const MAX_CONFIG_BYTES = 256 * 1024;
 
 /**
@@ -40,11 +42,17 @@ export function loadClusterConfig(path?: string): ClusterConfig {
 /** A configuration that knows where its values came from. */
 export interface Settings {
   readonly config: ClusterConfig;
-  /** The value is null if the setting is unset or chosen at startup. */
+  /**
+   * Returns a setting's effective value and where it came from: a flag, a variable, the file or "default".
+   * The value is null if the setting is unset or chosen at startup.
+   */
   describe(name: string): { readonly value: unknown; readonly source: string };
 }
 
-/** Like {@linkcode loadClusterConfig}. The last override of a setting wins. */
+/**
+ * Loads the configuration file as {@linkcode loadClusterConfig} does, and applies `overrides` on top of it.
+ * The last override of a setting wins.
+ */
 export function loadSettings(path: string | undefined, overrides: readonly Override[]): Settings {
   const byName = new Map(overrides.map((override) => [override.name, override]));
   const text = readConfigFile(path);
@@ -97,7 +105,10 @@ function mapPaths(config: ClusterConfig, map: (name: string, path: string) => st
   };
 }
 
-/** Returns undefined if no path is specified and the default file does not exist. */
+/**
+ * Returns the text of the configuration file, or undefined if no path is specified and the default file does
+ * not exist.
+ */
 function readConfigFile(path: string | undefined): string | undefined {
   const name = path ?? DEFAULT_CONFIG_PATH;
   const bytes = readUpTo(name, MAX_CONFIG_BYTES);
@@ -123,7 +134,10 @@ export function defaultClusterConfig(): ClusterConfig {
   return parseClusterConfig(DEFAULT_CLUSTER_TOML, DEFAULT_CLUSTER_SOURCE);
 }
 
-/** Returns undefined if the file does not exist. The limit also applies to pipes and devices. */
+/**
+ * Reads a whole file, and throws if it exceeds `maxBytes`. The limit also applies to pipes and devices.
+ * Returns undefined if the file does not exist.
+ */
 function readUpTo(path: string, maxBytes: number): Uint8Array | undefined {
   try {
     using file = Deno.openSync(path);

@@ -23,14 +23,17 @@ export const SETTING_NAMES: readonly string[] = Object.entries(SETTINGS).flatMap
   table === "nodes" ? [table] : Object.keys(keys).map((key) => `${table}.${key}`)
 );
 
-/** These are strings even if they look like numbers. */
+/** Matches the names of the settings whose values are strings even if they look like numbers. */
 const TEXT_SETTINGS =
   /^(cluster\.(id|expected_uid|etcd_version)|access\.tokens|storage\.directory|tls\.(ca|cert|key))$/;
 
 /** The peer, client and HTTP ports of a node that is listed without any. */
 const DEFAULT_PORTS = [8_001, DEFAULT_CLIENT_PORT, 9_101];
 
-/** The properties that are not simply named after their key. */
+/**
+ * Maps a setting to its property of {@linkcode ClusterConfig}, where that is not simply the setting's key in
+ * camel case.
+ */
 const PROPERTIES: Readonly<Record<string, keyof ClusterConfig>> = {
   "cluster.id": "clusterId",
   "cluster.console": "consoleEnabled",
@@ -38,12 +41,15 @@ const PROPERTIES: Readonly<Record<string, keyof ClusterConfig>> = {
   "storage.directory": "storageDirectory",
 };
 
-/** "cluster.heartbeat_ms" → DRAFTY_CLUSTER_HEARTBEAT_MS. */
+/** Returns a setting's environment variable: "cluster.heartbeat_ms" → DRAFTY_CLUSTER_HEARTBEAT_MS. */
 export function variableName(setting: string): string {
   return `DRAFTY_${setting.replace(".", "_").toUpperCase()}`;
 }
 
-/** Converts the text to what the TOML parser would return, so that both are validated alike. */
+/**
+ * Converts an override's text to the value that the TOML parser would return, so that overrides are validated
+ * like settings from the file.
+ */
 export function parseOverride({ name, text, source }: Override): unknown {
   if (name === "nodes") {
     return text.split(",").map((item, index) => parseNode(item.trim(), index + 1, source));

@@ -30,21 +30,30 @@ const PRESET_NAMES = Object.keys(PRESETS) as (keyof typeof PRESETS)[];
 
 /** The maximum cluster size. Larger quorums make writes slower. */
 export const MAX_NODES = 7;
-/** Keeps a single late or lost heartbeat from triggering an election. */
+/**
+ * The lowest allowed ratio of the election timeout to the heartbeat interval. It keeps a single late or lost
+ * heartbeat from triggering an election.
+ */
 const MIN_HEARTBEATS_PER_ELECTION_TIMEOUT = 2.5;
 const MAX_HEARTBEAT_MS = 10_000;
-/** Stays below the receiver's 5 s idle timeout, because a message that races with the close is lost. */
+/**
+ * The highest allowed `linger_ms`, the time for which an idle peer connection stays open. It is below the
+ * receiver's 5 s idle timeout, because a message that races with the receiver's close is lost.
+ */
 const MAX_LINGER_MS = 4_000;
 const MAX_ELECTION_TIMEOUT_MS = 600_000;
 const MAX_PATH_BYTES = 4_096;
-/** The release that the tests compare with. */
+/** The version that the etcd API reports by default. It is the etcd release that drafty is compared with. */
 const DEFAULT_ETCD_VERSION = "3.5.30";
 
 const MIB = 1024 * 1024;
 const DEFAULT_SEGMENT_BYTES = 64 * MIB;
 const DEFAULT_SNAPSHOT_AFTER_BYTES = 64 * MIB;
 const QUOTA_BYTES = { min: 1_024, max: 2 ** 40, typeName: "an integer number of bytes" };
-/** Smaller segments mean too many files; larger ones delay reclaiming disk space. */
+/**
+ * The valid range of the log segment size. Smaller segments mean too many files; larger ones delay reclaiming
+ * disk space.
+ */
 const SEGMENT_BYTES = { min: 4_096, max: 1024 * MIB, typeName: "an integer number of bytes" };
 const SNAPSHOT_AFTER_BYTES = { min: 4_096, max: 1024 * 1024 * MIB, typeName: "an integer number of bytes" };
 const DEFAULT_WATCH_BUFFER_BYTES = 8 * MIB;

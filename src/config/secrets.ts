@@ -7,13 +7,17 @@
  * @module
  */
 
-/** Lets secret scanners recognize leaked tokens. */
+/** The prefix of every access token, which lets secret scanners recognize leaked tokens. */
 export const TOKEN_PREFIX = "drafty_";
 
-/** 32 random bytes in base64url. Requiring a capital letter excludes typical directory and cluster names. */
+/**
+ * The regular expression for an access token: the prefix and 32 random bytes in base64url. Requiring a
+ * capital letter excludes typical directory and cluster names.
+ */
 const TOKEN = `${TOKEN_PREFIX}(?=[\\w-]*[A-Z])[\\w-]{43}`;
 /**
- * Matches PEM, a bare PEM body, or base64-encoded PEM. Unlike most long paths, base64 has digits and no "_".
+ * Matches a private key as PEM, as a bare PEM body, or as base64-encoded PEM. The last two forms must contain
+ * a digit and no "_", which tells them from most long paths.
  */
 const PRIVATE_KEY = /-BEGIN .*PRIVATE KEY|^(?=\D*\d)(M[CEHI]|LS0t)[A-Za-z\d+/=\s]{60,}$/;
 

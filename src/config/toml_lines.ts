@@ -103,7 +103,7 @@ function normalizeKey(key: string): string {
   return key.split(".").map((part) => part.trim().replace(/^(["'])(.*)\1$/, "$2")).join(".");
 }
 
-/** `nodes[2].host` → `nodes[2]` → `nodes` → "". */
+/** Returns the enclosing TOML path: `nodes[2].host` → `nodes[2]` → `nodes` → "". */
 function parentOf(path: string): string {
   const element = /^(.*)\[\d+\]$/.exec(path);
   if (element !== null) return element[1] ?? "";

@@ -9,10 +9,17 @@ import { isTable, Table } from "./fields.ts";
 import { type Override, parseOverride } from "./overrides.ts";
 import { tomlLines } from "./toml_lines.ts";
 
-/** The parser's messages can quote arbitrarily long input. */
+/**
+ * The length at which the TOML parser's error messages are truncated, since they can quote arbitrarily long
+ * input.
+ */
 const MAX_PROBLEM_CHARACTERS = 200;
 
-/** @param source the file path to show in errors */
+/**
+ * Parses a TOML document, applies `overrides`, and returns the root table.
+ *
+ * @param source the file path to show in errors
+ */
 export function tomlRoot(text: string, source: string, overrides: readonly Override[] = []): Table {
   const values = parseToml(text, source);
   const sources = new Map<string, string>();

@@ -8,7 +8,10 @@ import { UsageError } from "../errors.ts";
 
 const START_BYTES = 32;
 
-/** `start` is matched against one character per byte. */
+/**
+ * The kinds of file that are recognized. `start` matches a file's first bytes, read as one character per
+ * byte, and `advice` completes the error for a command that does not accept that kind.
+ */
 const FILE_KINDS = {
   backup: {
     start: "draftysn",
@@ -32,7 +35,9 @@ const FILE_KINDS = {
 export type FileKind = keyof typeof FILE_KINDS;
 
 /**
- * Returns undefined if the file is unreadable or of no known kind, which its reader then reports.
+ * Identifies a regular file's kind by its first bytes. Returns undefined for a pipe or standard input. Also
+ * returns undefined if the file is unreadable or of no known kind, and leaves it to the code that reads the
+ * file to report that.
  *
  * @throws UsageError if it is of a kind that is not accepted
  */
@@ -49,7 +54,10 @@ export function checkFileKind(path: string, accepted: readonly FileKind[]): File
   return checkKind(path, start, accepted);
 }
 
-/** Like `checkFileKind`, for input that can be read only once. */
+/**
+ * Passes `chunks` through, and throws a {@linkcode UsageError} if the first one shows a known kind of file
+ * that is not accepted. For input that can be read only once.
+ */
 export async function* checkStreamKind(
   name: string,
   chunks: AsyncIterable<Uint8Array>,

@@ -41,7 +41,10 @@ export function parseKey(args: KeyArguments, word: string, use: KeyUse = "key"):
   );
 }
 
-/** The keys must be all plain or all tuples. A prefix comes last in the result. */
+/**
+ * Parses several key arguments, which must be all plain keys or all tuples. If `prefix` is given, it comes
+ * last in `keys`.
+ */
 export function parseKeys(
   args: KeyArguments,
   words: readonly string[],
@@ -69,7 +72,10 @@ export function formatKey(database: string, key: Uint8Array): string {
   return hasPlainKeys(database) ? escapeBytes(key) : jsonText(keyToJson(database, key));
 }
 
-/** For commands that take a key, `--prefix` or `--all`. With `--all`, the key is empty. */
+/**
+ * Parses the target of a command that takes exactly one of a key, `--prefix` and `--all`. With `--all`, the
+ * returned key is empty.
+ */
 export function parseSelection(
   command: string,
   args: KeyArguments & { readonly prefix?: string; readonly all?: boolean },

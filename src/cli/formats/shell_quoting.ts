@@ -5,12 +5,15 @@
  * @module
  */
 
-/** Backslashes go outside the quotes, because fish treats them as escapes even within single quotes. */
+/**
+ * Wraps text in single quotes for a shell. Backslashes go outside the quotes, because fish treats them as
+ * escapes even within single quotes.
+ */
 export function shellQuoted(text: string): string {
   return `'${text.replace(/['\\]/g, "'\\$&'")}'`;
 }
 
-/** Quotes only if necessary. */
+/** Returns text as one shell word, quoted only if necessary. */
 export function shellWord(text: string): string {
   return /^[\p{L}\p{N}_./-]+$/u.test(text) ? text : shellQuoted(text);
 }

@@ -17,9 +17,15 @@ import { parseNodeId } from "../values.ts";
 import { createWaitNotice } from "../wait_notice.ts";
 import { ConsoleSession } from "./console_session.ts";
 
-/** Long enough for a busy or distant node. Refused connections are retried until this timeout. */
+/**
+ * The timeout of a console request, long enough for a busy or distant node. Refused connections are retried
+ * until this timeout.
+ */
 const TIMEOUT_MS = 3_000;
-/** An attached console is local, and holds the terminal for this long after its node has died. */
+/**
+ * The request timeout of a console that `serve --console` has attached to its node. It is short because such
+ * a console is local, and holds the terminal for this long after its node has died.
+ */
 const ATTACHED_TIMEOUT_MS = 1_000;
 const CONNECT_TIMEOUT_MS = 10_000;
 
@@ -83,7 +89,10 @@ async function runConsole({ args, io, words }: Context<typeof OPTIONS>): Promise
   return await runInteractiveConsole(session, terminal, isAttached);
 }
 
-/** An invalid line sets the exit code but does not stop the script. */
+/**
+ * Runs console commands non-interactively, one per line, and resolves to the exit code. An invalid line sets
+ * the exit code but does not stop the script.
+ */
 async function runLines(
   session: ConsoleSession,
   lines: Iterable<string> | AsyncIterable<string>,

@@ -13,7 +13,7 @@ import { EXIT_CODES } from "../errors.ts";
 import { type Completion, LineEditor } from "./line_editor.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 
-/** Short enough for events to appear live. */
+/** How often the console polls the node for events. Short enough for them to appear live. */
 const POLL_MS = 200;
 const EXIT_INTERRUPTED = 130;
 
@@ -54,7 +54,10 @@ class ConsolePrompt implements Disposable {
   readonly #editor: LineEditor;
   readonly #isAttached: boolean;
   #prompt: string;
-  /** Polling pauses while a command runs, because its response carries the events. */
+  /**
+   * Whether a console command is awaiting its response. Polling pauses meanwhile, because that response
+   * carries the events.
+   */
   #isCommandRunning = false;
   #isDisconnected = false;
   #isClosed = false;

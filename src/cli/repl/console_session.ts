@@ -11,7 +11,10 @@ import { wrapForOutput } from "../terminal/word_wrap.ts";
 
 export type ConsoleResponse = ClientResponseOf<"ConsoleResponse">;
 
-/** These settings are per connection, so they are replayed after a reconnect. */
+/**
+ * Matches the console commands that switch message tracing on or off. These settings are per connection, so
+ * they are replayed after a reconnect.
+ */
 const SWITCH = /^\s*(server-msgs|client-msgs)\b/;
 
 export class ConsoleSession {
@@ -26,7 +29,10 @@ export class ConsoleSession {
     for (const line of switches) this.#recordSwitch(line);
   }
 
-  /** An empty line only fetches events. Rejects with a `RequestError` for an invalid command. */
+  /**
+   * Sends one console command to the node. An empty line only fetches events. Rejects with a `RequestError`
+   * for an invalid command.
+   */
   async send(line: string): Promise<ConsoleResponse> {
     try {
       const isNew = !this.#areSwitchesSet;

@@ -10,7 +10,10 @@ import type { Interface } from "node:readline";
 import { redactTokens } from "../../config/secrets.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 
-/** Candidates for `replaced`, a suffix of the input. */
+/**
+ * The result of tab completion: `choices` are the candidates to replace `replaced`, which is a suffix of the
+ * input.
+ */
 export interface Completion {
   readonly choices: readonly string[];
   readonly replaced: string;
@@ -30,7 +33,7 @@ export interface LineEditorOptions {
 export const HISTORY_SIZE = 1_000;
 const CTRL_C = "\x03";
 const CTRL_D = "\x04";
-/** Ctrl-E, Ctrl-U and Enter. */
+/** The keystrokes that clear the input line and submit it empty: Ctrl-E, Ctrl-U and Enter. */
 const SUBMIT_EMPTY_LINE = "\x05\x15\r";
 const CLEAR_FROM_HERE = "\r\x1b[J";
 
@@ -195,8 +198,9 @@ export class LineEditor implements Disposable {
 }
 
 /**
- * Keeps secrets out of the history: lines that start with a space (as in a shell), contain a token, or use
- * the unsupported `--token` option.
+ * Whether a line may be saved in the history. To keep secrets out, this is false for lines that start with a
+ * space (as in a shell), contain a token, or use the unsupported `--token` option. It is also false for blank
+ * lines.
  */
 export function belongsInHistory(line: string): boolean {
   return line.trim() !== "" && !line.startsWith(" ") && !/--token[ =]/.test(line) &&

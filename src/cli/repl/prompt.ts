@@ -36,7 +36,10 @@ import {
 } from "./tokenizer.ts";
 
 const PROMPT = "drafty> ";
-/** "drafty help" also lists commands that the REPL lacks, such as token. */
+/**
+ * The hint for an unknown command in the REPL. It does not suggest "drafty help", which also lists commands
+ * that the REPL lacks, such as token.
+ */
 const HELP_HINT = "type help for the REPL's commands; run others from a shell";
 const EXIT_COMMANDS = ["exit", "quit"];
 
@@ -181,8 +184,9 @@ function parseLine(line: string): Word[] {
 }
 
 /**
- * `set` joins several words into its value. Their quotes and spaces are part of it, as in
- * `set u {"name": "Ada"}`, so the value is taken from the line itself.
+ * Returns the invocation with the value of a multi-word `set` taken from the line as it was typed, because
+ * quotes and spaces are part of such a value, as in `set u {"name": "Ada"}`. For any command, throws if the
+ * line's quoting is ambiguous.
  */
 function keepTypedValue(invocation: Invocation, line: string, typed: readonly Word[]): Invocation {
   const [key = "", ...parts] = invocation.words;
@@ -217,7 +221,10 @@ lines, except those that start with a space. Ctrl-C cancels the running command.
   return `${formatCommands(await loadCommands(CLIENT_COMMANDS), columns)}\n\n${wrapText(keys, columns)}\n`;
 }
 
-/** Rewrites the commands in `text` as they are typed in the REPL. Pipelines need a shell. */
+/**
+ * Removes the leading "drafty " from the REPL commands that `text` mentions, so that they read as they are
+ * typed in the REPL. Other commands, and those in a pipeline, keep it because they need a shell.
+ */
 function stripProgramName(text: string): string {
   const names = firstWords(CLIENT_COMMANDS).join("|");
   return text.replaceAll(new RegExp(`(?<!\\| )\\bdrafty (?=(?:${names})\\b(?!.* \\| ))`, "g"), "");

@@ -11,7 +11,10 @@ import { belongsInHistory, HISTORY_SIZE } from "./line_editor.ts";
 
 const READABLE_BY_OWNER = 0o600;
 
-/** DRAFTY_PROMPT_HISTORY overrides the path. An empty value disables the history. */
+/**
+ * Returns the path of the REPL's history file, or undefined if there is to be none. DRAFTY_PROMPT_HISTORY
+ * overrides the path, and an empty value disables the history.
+ */
 export function historyPath(variable: (name: string) => string | undefined): string | undefined {
   const chosen = variable("DRAFTY_PROMPT_HISTORY");
   if (chosen !== undefined) return chosen === "" ? undefined : chosen;
@@ -36,7 +39,10 @@ export class PromptHistory {
     this.lines = path === undefined ? [] : ignoreErrors(() => loadLines(path)) ?? [];
   }
 
-  /** Writes immediately, because a terminal hangup kills the process without warning. */
+  /**
+   * Appends a line to the history file, unless the line is blank or may hold a secret. Writes immediately,
+   * because a terminal hangup kills the process without warning.
+   */
   add(line: string): void {
     const path = this.#path;
     if (path === undefined || !belongsInHistory(line)) return;

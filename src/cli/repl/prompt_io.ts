@@ -103,8 +103,8 @@ function withoutBreaks(json: string): string {
 }
 
 /**
- * An error includes the command's output if that is complete JSON, such as the status of a leaderless
- * cluster.
+ * Parses a command's buffered output as JSON, or returns undefined if it is not complete JSON. A failed
+ * command's error includes this output, such as the status of a leaderless cluster.
  */
 function parseOutput(chunks: readonly string[]): unknown {
   try {

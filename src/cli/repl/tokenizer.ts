@@ -55,7 +55,10 @@ export function requireClearQuotes(line: string, words: readonly Word[]): void {
   }
 }
 
-/** For a value that is parsed as JSON: `"123"` would lose its quotes, and be stored as a number. */
+/**
+ * Throws if `value`, which will be parsed as JSON, was typed as one word in double quotes. The tokenizer
+ * removes those quotes, so `"123"` would be stored as a number.
+ */
 export function requireClearJson(line: string, value: string): void {
   const typed = `"${value}"`;
   if (/\s/.test(value) || !tokenize(line).some(({ start, end }) => line.slice(start, end) === typed)) return;

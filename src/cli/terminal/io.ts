@@ -13,11 +13,14 @@ import { consoleColumns, processTerminal, stdinChunks, type Terminal } from "./t
 export interface CliIo {
   /** Writes to standard output. Pass stored values as bytes: they are escaped if the output is a terminal. */
   out(data: string | Uint8Array): void;
-  /** Like `out`, for large output: applies backpressure without blocking the event loop. */
+  /**
+   * Writes large text to standard output. Unlike `out`, it applies backpressure without blocking the event
+   * loop.
+   */
   print(text: string): Promise<void>;
   /** Writes to standard error without escaping. */
   err(text: string): void;
-  /** Like `err`, without blocking the event loop. Absent if `err` never blocks. */
+  /** Writes to standard error without blocking the event loop. If absent, callers use `err` instead. */
   printError?(text: string): Promise<void>;
   /** Reads up to `maxBytes` from a file, or from standard input for "-". */
   input(path: string, maxBytes: number): Uint8Array;
@@ -178,7 +181,10 @@ function writeOutSync(bytes: Uint8Array): void {
   }
 }
 
-/** Handles short writes and EAGAIN. Not safe for standard output: see `output_chunks.ts`. */
+/**
+ * Writes all of `bytes`, retrying after short writes and EAGAIN. Not safe for standard output, where a retry
+ * could duplicate data: see `output_chunks.ts`.
+ */
 export function writeAllSync(stream: { writeSync(bytes: Uint8Array): number }, bytes: Uint8Array): void {
   for (let offset = 0; offset < bytes.length;) {
     offset += whenReady(() => stream.writeSync(bytes.subarray(offset)));
@@ -199,7 +205,10 @@ function readUpToSync(
   return bytes.subarray(0, length);
 }
 
-/** Reads byte by byte, so that the text after the line stays in the stream. */
+/**
+ * Reads one line and trims it, or returns undefined at end of input. Reads byte by byte, so that the text
+ * after the line stays in the stream.
+ */
 function readLineSync(stream: { readSync(buffer: Uint8Array): number | null }): string | undefined {
   const [bytes, byte]: [number[], Uint8Array] = [[], new Uint8Array(1)];
   while (bytes.length < MAX_LINE_BYTES) {
@@ -215,8 +224,8 @@ const MAX_LINE_BYTES = 4_096;
 const NEWLINE = 0x0a;
 
 /**
- * Retries on EAGAIN. The standard streams are shared with the parent process, which may have made them
- * non-blocking, as Node and Go do.
+ * Calls `run`, and retries for as long as it fails with EAGAIN. The standard streams are shared with the
+ * parent process, which may have made them non-blocking, as Node and Go do.
  */
 function whenReady<Result>(run: () => Result): Result {
   for (;;) {

@@ -6,7 +6,10 @@
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
 import { UsageError } from "../errors.ts";
 
-/** The longest command: a key and a value in which every character is escaped, and some options. */
+/**
+ * The default limit on a line's length, in characters. It fits the longest command: a key and a value in
+ * which every character is escaped, and some options.
+ */
 const MAX_LINE_LENGTH = 4 * (MAX_KEY_BYTES + MAX_VALUE_BYTES) + 4_096;
 const NEWLINE = 0x0a;
 

@@ -23,7 +23,10 @@ const LINE_BUFFER_BYTES = 1024;
 /** An empty write flushes the buffer. */
 const FLUSH = new Uint8Array(0);
 
-/** PIPE_BUF for pipes. Terminals make no atomicity guarantee. */
+/**
+ * The largest write to standard output that is atomic: PIPE_BUF, or one byte for a terminal, which makes no
+ * atomicity guarantee.
+ */
 export function atomicWriteBytes(): number {
   if (Deno.stdout.isTerminal()) return 1;
   return Deno.build.os === "linux" ? 4096 : 512;

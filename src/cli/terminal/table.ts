@@ -29,7 +29,7 @@ export type Screen = Pick<CliIo, "columns" | "useColour">;
 
 const PLAIN: Screen = { columns: undefined, useColour: false };
 
-/** Each row has one cell per column in `head`. */
+/** Formats rows as an aligned text table. Each row has one cell per column in `head`. */
 export function table(
   head: readonly string[],
   rows: readonly (readonly Cell[])[],
@@ -66,7 +66,8 @@ export function colourize(
 }
 
 /**
- * In terminal columns. The `string-width` package would load Unicode data at startup, even for ASCII tables.
+ * The width of `text` in terminal columns. The `string-width` package is not used because it would load
+ * Unicode data at startup, even for ASCII tables.
  */
 function displayWidth(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;

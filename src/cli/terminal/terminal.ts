@@ -40,8 +40,8 @@ export function processTerminal(write: (text: string) => void): Terminal {
 }
 
 /**
- * False after `&` or `bg`, when reading from the terminal would suspend the process. Defaults to true if
- * unknown.
+ * Whether this process is in the terminal's foreground. False after `&` or `bg`, when reading from the
+ * terminal would suspend the process. Defaults to true if unknown.
  */
 export async function isInForeground(): Promise<boolean> {
   try {

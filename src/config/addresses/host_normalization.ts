@@ -4,7 +4,10 @@
  * @module
  */
 
-/** For comparison only, such as detecting a port conflict between `localhost` and `127.0.0.1`. */
+/**
+ * Converts a host to lower case, and `localhost` to `127.0.0.1`. The result is for comparison only, such as
+ * detecting a port conflict between two spellings of one host.
+ */
 export function normalizeHost(host: string): string {
   const lower = host.toLowerCase();
   return lower === "localhost" ? "127.0.0.1" : lower;

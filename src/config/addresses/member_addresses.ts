@@ -11,7 +11,10 @@ export function formatMemberAddress({ host, peerPort, clientPort }: MemberAddres
   return `${formatHost(host)}:${peerPort}:${clientPort}`;
 }
 
-/** Adds the HTTP port if there is one, which gives the form in which a member is registered. */
+/**
+ * Formats an address as `HOST:PEER:CLIENT`, followed by `:HTTP` if there is an HTTP port. This is the form in
+ * which a member is registered.
+ */
 export function formatFullAddress(address: MemberAddress, httpPort = findHttpPort(address)): string {
   return formatMemberAddress(address) + (httpPort === undefined ? "" : `:${httpPort}`);
 }
@@ -26,7 +29,10 @@ export function isReachableAt(address: MemberAddress, bindAddress: MemberAddress
     (address.host === bindAddress.host || isWildcardAddress(bindAddress.host));
 }
 
-/** Additional endpoints are not validated, only compared to detect changes. */
+/**
+ * Whether two addresses have the same additional endpoints, such as the HTTP port. These are never validated
+ * here, only compared to detect changes.
+ */
 function hasSameEndpoints(a: MemberAddress, b: MemberAddress): boolean {
   return JSON.stringify(a.endpoints ?? []) === JSON.stringify(b.endpoints ?? []);
 }

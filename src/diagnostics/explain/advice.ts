@@ -29,8 +29,8 @@ export type ClusterNotice =
     readonly unreachable: readonly number[];
   }
   /**
-   * The quorum depends on a voter whose data directory was superseded. `intact` are the voters that still
-   * count.
+   * The quorum depends on a voter whose data directory was superseded: the node has also run with other data,
+   * so its vote does not count. `intact` are the reachable voters that still count.
    */
   | { readonly code: "voterSuperseded"; readonly intact: readonly number[] }
   /** Too few voters are reachable, and the others may never return. */
@@ -38,7 +38,10 @@ export type ClusterNotice =
   /** There is no leader, so only stale reads are served. */
   | { readonly code: "onlyStaleReads" };
 
-/** Returns the closing clause of a notice's sentence, without a period, or undefined for the default. */
+/**
+ * Supplies the advice that ends the sentence about a notice, without a period. Returns undefined to use the
+ * default advice.
+ */
 export type ClusterAdviser = (notice: ClusterNotice) => string | undefined;
 
 export function defaultClusterAdvice(notice: ClusterNotice): string {

@@ -43,7 +43,10 @@ export interface ClusterReports {
   readonly configured: readonly number[];
 }
 
-/** A healthy follower replicates its leader's entries within this time. */
+/**
+ * How long to wait before a second poll that shows which followers really lag. A healthy follower replicates
+ * its leader's entries within this time.
+ */
 export const CATCH_UP_MS = 200;
 /** The timeout per node. It covers three slow round trips (TCP, TLS and the request) and a pause. */
 export const MAX_WAIT_MS = 2_000;
@@ -52,7 +55,7 @@ export const MAX_WAIT_MS = 2_000;
 export class ClusterPoller implements Disposable {
   readonly #targets: readonly Target[];
   readonly #options: PollOptions;
-  /** By address. */
+  /** The connection to each polled node, keyed by formatted address. */
   readonly #nodes = new Map<string, PolledNode>();
   #previous: readonly PollResult[] = [];
 
@@ -91,7 +94,10 @@ export class ClusterPoller implements Disposable {
     );
   }
 
-  /** Polls twice if once is not conclusive. Rejects if no node accepts the token. */
+  /**
+   * Polls the cluster, and polls again if a node lagged, had not had its state compared with the leader's, or
+   * failed to respond. Rejects if no node accepts the token.
+   */
   async pollSettled(): Promise<ClusterReports> {
     let cluster = await this.poll();
     const committed = Math.max(...cluster.reports.map(({ commitIndex }) => commitIndex));
@@ -138,7 +144,8 @@ export class ClusterPoller implements Disposable {
   }
 
   /**
-   * A target given only by address may be a tunnel, and the only way to reach the members that it reports.
+   * Returns a route to a member through the first initial target that was given only by address, or undefined
+   * if there is none. Such a target may be a tunnel, and the only way to reach the members that it reports.
    */
   #findForwardedRoute({ node, address }: Target): Route | undefined {
     const entry = this.#targets.find((target) => target.node === undefined);
@@ -197,7 +204,10 @@ export function summarize(results: readonly PollResult[]): Omit<ClusterReports, 
   };
 }
 
-/** Lag is normal under write load, so it takes a second poll to see whether a follower is catching up. */
+/**
+ * Whether a leader reports a follower that lacks some of its entries. Lag is normal under write load, so it
+ * takes a second poll to see whether the follower is catching up.
+ */
 function hasLaggingFollowers({ followers, lastLogIndex }: NodeReport): boolean {
   return followers.some(({ matchIndex }) => matchIndex < lastLogIndex);
 }
@@ -218,7 +228,10 @@ interface PollResult extends NodeResult {
   readonly isForwarded?: boolean;
 }
 
-/** The members named in `results` that `polled` covers neither by a report nor by address. */
+/**
+ * Returns the members that remain to be polled: those in the newest configuration in `results` for which
+ * `polled` has neither a report nor an attempt at the same address.
+ */
 function unknownMembers(results: readonly PollResult[], polled: readonly PollResult[]): Target[] {
   const reports = uniqueReports(polled);
   const names = new Set(polled.map(({ target }) => formatServerAddress(target.address)));
@@ -228,7 +241,7 @@ function unknownMembers(results: readonly PollResult[], polled: readonly PollRes
     .filter(({ address }) => !names.has(formatServerAddress(address)));
 }
 
-/** Deduplicates nodes that responded at two addresses. */
+/** Returns one report per node, sorted by id, even if a node responded at two addresses. */
 function uniqueReports(results: readonly PollResult[]): NodeReport[] {
   const byNode = new Map(
     results.flatMap(({ report }) => report === undefined ? [] : [[report.node, report]]),

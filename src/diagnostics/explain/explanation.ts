@@ -27,7 +27,10 @@ import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
 import { explainWrongClocks } from "./wall_clocks.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
-/** For the store and for each queue. The store's alert in `deploy/alerts.yml` matches it. */
+/**
+ * The usage, as a percentage of the limit, from which the store or a queue is reported as nearly full. The
+ * store's alert in `deploy/alerts.yml` uses the same value.
+ */
 export const QUOTA_WARNING_PERCENT = 80;
 
 /** Explains the leadership or its absence, pending requests and replication lag. */
@@ -140,7 +143,10 @@ function explainQuota({ usedBytes = 0, quotaBytes = Infinity }: NodeReport): str
   ];
 }
 
-/** Any token may read the status, so the queue's name is left to a command that checks the token's scopes. */
+/**
+ * Returns a warning if a queue, or the space for all queues, is nearly full. It does not name the queue: any
+ * token may read the status, so the name is left to a command that checks the token's scopes.
+ */
 export function explainFullQueue(
   { fullestQueuePercent = 0 }: Pick<NodeReport, "fullestQueuePercent">,
 ): string[] {
@@ -216,7 +222,7 @@ function explainMissing(view: ClusterView, node: number): string[] {
     : [`node ${node} ${view.describeMissing(node)}`];
 }
 
-/** Names the leader and adds its view of the reporting node. */
+/** Names the leader, and describes the node of `report` as the leader sees it. */
 function explainLeaderView(view: ClusterView, leader: NodeReport, report: NodeReport | undefined): string[] {
   const follower = leader.followers.find(({ id }) => id === report?.node);
   return [

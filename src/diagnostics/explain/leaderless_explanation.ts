@@ -47,8 +47,8 @@ export function explainNoLeader(view: ClusterView): string[] {
 }
 
 /**
- * A running voter without a report may be the leader or part of a quorum, so this draws no conclusion about
- * either.
+ * Explains the cluster when a voter is running but rejects the status request. That voter may be the leader
+ * or part of a quorum, so the explanation does not conclude that either is missing.
  */
 function explainPartialView(view: ClusterView): string[] {
   const { claim } = view;
@@ -92,8 +92,9 @@ function explainDeposed(view: ClusterView, { leader, term, by }: LeaderClaim): s
 }
 
 /**
- * Nodes with empty disks need a response from every voter to distinguish a new cluster from data loss.
- * Operators often expect a majority to be enough.
+ * Explains that a new cluster is waiting for unreachable voters before it bootstraps, or returns undefined if
+ * that is not the case. Nodes with empty disks need a response from every voter to distinguish a new cluster
+ * from data loss. Operators often expect a majority to be enough.
  */
 export function explainPendingBootstrap(view: ClusterView): string | undefined {
   const reachable = view.reports.filter(({ node }) => view.isVoter(node));
@@ -107,7 +108,10 @@ export function explainPendingBootstrap(view: ClusterView): string | undefined {
   );
 }
 
-/** Only steps that lose nothing: from here, a lost node looks the same as a partitioned one. */
+/**
+ * Advises what to do when too few voters are reachable. Suggests only steps that lose no data, because to the
+ * polling host a lost node looks the same as a partitioned one.
+ */
 function adviseNoQuorum(view: ClusterView): string[] {
   const down = view.missing.filter((node) => view.isVoter(node));
   if (down.length === 0) return [];
@@ -117,7 +121,10 @@ function adviseNoQuorum(view: ClusterView): string[] {
   ];
 }
 
-/** Restored nodes wait for all other members, one of which may never return. */
+/**
+ * Advises what to do when voters with restored data directories are waiting to rejoin. They wait for all
+ * other members, one of which may never return.
+ */
 function adviseRestored(view: ClusterView): string[] {
   const restored = view.reports.filter((report) =>
     view.isVoter(report.node) && report.role === "rejoining" && hasRoleReason(report, "diskRestored")
@@ -141,7 +148,10 @@ function adviseRestored(view: ClusterView): string[] {
   ];
 }
 
-/** See "Exception: a superseded data directory" in docs/concepts/guarantees.md. */
+/**
+ * Explains a quorum that is missing because a voter's data directory was superseded, and advises how to
+ * resume. See "Exception: a superseded data directory" in docs/concepts/guarantees.md.
+ */
 function adviseSuperseded(view: ClusterView): string[] {
   const intact = view.eligibleVoters;
   if (intact.length >= view.quorum) return [];
@@ -162,8 +172,9 @@ function adviseSuperseded(view: ClusterView): string[] {
 }
 
 /**
- * Reports contain only the latest membership, but until it is committed, nodes also wait for the previous
- * members.
+ * Warns that restored nodes may be waiting for a removed node, if the latest membership change is not known
+ * to be committed. Reports contain only the latest membership, but until it is committed, nodes also wait for
+ * the previous members.
  */
 function adviseRemoved({ configuration: { index }, reports }: ClusterView): string[] {
   if (reports.some(({ commitIndex }) => commitIndex >= index)) return [];
@@ -242,8 +253,9 @@ function explainFollowing({ leader: currentLeader }: ClusterView, report: NodeRe
 }
 
 /**
- * A node that lost state rejoins as a new incarnation once the others have a leader. If they cannot elect
- * one, the cluster may be new or restored, which takes a response from every voter to establish.
+ * Explains why a node is in the `rejoining` role, and what it is waiting for. A node that lost state rejoins
+ * as a new incarnation once the others have a leader. If they cannot elect one, the cluster may be new or
+ * restored, which takes a response from every voter to establish.
  */
 function explainRejoining(view: ClusterView, report: NodeReport): string {
   const { node } = report;

@@ -103,8 +103,8 @@ function describeFollower(view: ClusterView, leader: NodeReport, follower: Follo
 }
 
 /**
- * Until a follower first responds to a new leader, its last contact is reported as the start of the
- * leadership.
+ * Whether a follower has not responded at all since this leader was elected. Until its first response, its
+ * last contact is reported as the start of the leadership.
  */
 function hasNeverResponded({ roleMs }: NodeReport, { matchIndex, sinceContactMs }: FollowerReport): boolean {
   return matchIndex === 0 && sinceContactMs + ROUNDING_MS >= roleMs;
@@ -118,7 +118,10 @@ function formatClientAddress(view: ClusterView, node: number): string {
     : formatServerAddress({ host: member.host, port: member.clientPort });
 }
 
-/** A predicate that describes a follower's progress. `has` is the verb to use if it is up to date. */
+/**
+ * Describes a follower's replication progress, as the part of a sentence that follows the subject. `has` is
+ * the verb to use if the follower is up to date.
+ */
 function describeProgress(
   view: ClusterView,
   leader: NodeReport,
@@ -136,7 +139,10 @@ function describeProgress(
     : `lags by ${formatCount(lag, "entry", "entries")}: it has replicated up to entry ${matchIndex}`;
 }
 
-/** Returns 0 if the follower is missing only entries that may still be in flight. */
+/**
+ * The number of entries by which a follower is behind the leader, or 0 if it is missing only entries that may
+ * still be in flight.
+ */
 function countLag(view: ClusterView, leader: NodeReport, { matchIndex }: FollowerReport): number {
   return matchIndex >= view.expectedIndex(leader) ? 0 : leader.lastLogIndex - matchIndex;
 }

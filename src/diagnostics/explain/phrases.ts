@@ -27,7 +27,10 @@ export const VOTE_REJECTION_REASONS: Readonly<Record<VoteRejection, string>> = {
   removed: "the candidate is no longer a member",
 };
 
-/** For a reader, the pre-vote is part of being a candidate. */
+/**
+ * Returns a role's name for display. A pre-candidate is shown as "candidate", since to a user the pre-vote is
+ * part of the election.
+ */
 export function formatRole(role: string): string {
   return role === "preCandidate" ? "candidate" : role;
 }

@@ -10,7 +10,10 @@ import { formatDuration } from "../../text/mod.ts";
 import { describeHungDisk, HUNG_DISK_MS, isDiskHung } from "./slowness.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
-/** The default client timeout. A shorter delay may just be a slow disk. */
+/**
+ * How long a write may stay uncommitted before the leader counts as not ready. An allowance for slow disks is
+ * added to this value. It equals the default client timeout; a shorter delay may just be a slow disk.
+ */
 const COMMIT_STALL_MS = 5_000;
 
 /** Returns why the node cannot serve reads and writes, or undefined if it is ready. */
@@ -38,7 +41,9 @@ export function explainNotReady(report: NodeReport): string | undefined {
 }
 
 /**
- * The staleness bound is known once the node has applied every write that was acknowledged before it started.
+ * Returns why a node is not ready if it has not caught up since it started, or else undefined. `isAgeKnown`
+ * shows that it has: a node knows its staleness bound once it has applied every write that was acknowledged
+ * before it started.
  */
 function explainCatchUp(
   { node, role, isAgeKnown, lastApplied, lastLogIndex }: NodeReport,
@@ -47,7 +52,11 @@ function explainCatchUp(
   return `node ${node} has not caught up since it started`;
 }
 
-/** Followers with full disks still respond, so a leader can have a quorum and yet commit nothing. */
+/**
+ * Returns why a leader is not ready if its oldest write has stayed uncommitted for too long, or else
+ * undefined. Followers with full disks still respond, so a leader can be in contact with a quorum and yet
+ * commit nothing.
+ */
 function explainCommitStall(report: NodeReport): string | undefined {
   const { node, commitIndex, oldestWriteIndex, oldestWriteMs } = report;
   // Extend the limit by a few typical fsync times, so that slow but working disks don't count as a stall. A

@@ -7,10 +7,16 @@ import type { NodeReport } from "./cluster_reports.ts";
 import { type ClusterView, isUnresponsive } from "./cluster_view.ts";
 import { formatDuration, joinWithAnd, nodeList } from "../../text/mod.ts";
 
-/** These match DraftySlowDisk and DraftyDiskHung in `deploy/alerts.yml`. */
+/**
+ * The delay from which a disk, link or host counts as slow. This and `HUNG_DISK_MS` match the alerts
+ * DraftySlowDisk and DraftyDiskHung in `deploy/alerts.yml`.
+ */
 const SLOW_MS = 100;
 export const HUNG_DISK_MS = 5_000;
-/** A single write that is faster than this is just a spike. */
+/**
+ * How long a single pending write must have waited for the disk to count as slow. A shorter wait is just a
+ * spike.
+ */
 const SLOW_WRITE_MS = 1_000;
 
 export interface Slowness {
@@ -36,8 +42,8 @@ export function isDiskHung({ diskWaitMs }: Pick<NodeReport, "diskWaitMs">): bool
 }
 
 /**
- * Such a node may be silent on a working network, because it must persist a new term or vote before it
- * responds.
+ * Whether a node has a write pending on a slow disk. Such a node may be silent on a working network, because
+ * it must persist a new term or vote before it responds.
  */
 export function isWaitingForDisk({ diskWaitMs, diskLatencyMs }: NodeReport): boolean {
   return diskWaitMs > 0 && Math.max(diskWaitMs, diskLatencyMs) >= SLOW_MS;
@@ -113,7 +119,7 @@ function describeSlowness({ leader }: ClusterView, node: number, { kind, delayMs
   }
 }
 
-/** "540 ms on nodes 1 and 2, 1.1 s on node 3". */
+/** Formats the nodes' election timeouts, such as "540 ms on nodes 1 and 2, 1.1 s on node 3". */
 function formatTimeouts(reports: readonly NodeReport[]): string {
   return [...Map.groupBy(reports, ({ electionTimeoutMs }) => formatDuration(electionTimeoutMs))]
     .map(([timeout, group]) => `${timeout} on ${nodeList(group.map(({ node }) => node))}`).join(", ");

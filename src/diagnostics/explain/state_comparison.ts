@@ -1,5 +1,5 @@
 /**
- * Tells whether the leader has checked the state of each follower's current process.
+ * Determines whether the leader has compared its state machine with that of each follower's current process.
  *
  * Suppose that node 3 is restarted with a new build. The leader found its state equal a second ago, but that
  * was the old process. Each process starts its clock at a random value, and the leader reports the follower's
@@ -13,8 +13,8 @@ import type { ClientResponseOf } from "../../../packraft/mod.ts";
 type NodeReport = ClientResponseOf<"StatusResponse">;
 
 /**
- * Returns the IDs of the followers in `reports` that `leader` has not found equal to itself since they
- * started.
+ * Returns the IDs of the followers in `reports` whose state `leader` has not found equal to its own since
+ * they last started.
  */
 export function findUncomparedFollowers(leader: NodeReport, reports: readonly NodeReport[]): number[] {
   const uncompared = reports.filter(({ node, clockMs, uptimeMs }) => {

@@ -12,7 +12,8 @@ import type { NodeReport } from "./cluster_reports.ts";
 import { isUnresponsive } from "./cluster_view.ts";
 
 /**
- * Matches DraftyClockWrong in `deploy/alerts.yml`. A time service keeps a clock within a small fraction of
+ * The largest offset from the other members' clocks at which a wall clock still counts as correct. It matches
+ * the alert DraftyClockWrong in `deploy/alerts.yml`. A time service keeps a clock within a small fraction of
  * this.
  */
 const MAX_OFFSET_MS = 5_000;
@@ -25,8 +26,8 @@ export interface ClockOffset {
 
 export interface ClockComparison {
   /**
-   * Whether most clocks agree. If so, the offsets are from their median, and otherwise from the most distant
-   * clock.
+   * Whether a majority of the clocks agree. If so, `offsets` are relative to the median clock. Otherwise each
+   * offset is relative to the clock that differs most from that node's.
    */
   readonly hasMajority: boolean;
   /** The leader and the members in contact with it, sorted by id. Empty if there is nothing to compare. */
@@ -52,7 +53,8 @@ export function compareClocks(leader: NodeReport): ClockComparison {
 }
 
 /**
- * One clause for each wrong clock, or one for all if the wrong ones cannot be told.
+ * Describes the members' wrong wall clocks: one clause for each or, if no majority shows which are wrong, a
+ * single clause that says that they differ.
  *
  * @param node limits the result to what concerns this node
  */
@@ -71,7 +73,10 @@ export function describeWrongClocks(leader: NodeReport, node?: number): string[]
   return [`the clocks of ${nodeList(wrong.map(({ node }) => node))} differ by ${formatDuration(spreadMs)}`];
 }
 
-/** The same clauses with their consequence and the fix. */
+/**
+ * Describes the members' wrong wall clocks as {@linkcode describeWrongClocks} does, and adds the consequence
+ * and the fix to each clause.
+ */
 export function explainWrongClocks(leader: NodeReport, node?: number): string[] {
   return describeWrongClocks(leader, node).map((clause) =>
     `${clause}: check the time service (NTP), or delayed jobs and keys with an expiry time can be early or late`

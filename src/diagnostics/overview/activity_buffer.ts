@@ -9,7 +9,7 @@ import type { NodeReport } from "../explain/cluster_reports.ts";
 export type NodeActivity = Pick<NodeReport, "node" | "events" | "rates">;
 
 export class ActivityBuffer {
-  /** Least recently reported first. */
+  /** The retained activity by node id, with the least recently reported node first. */
   readonly #nodes = new Map<number, NodeActivity>();
 
   /** Adds the reports, and returns the activity of all nodes seen so far. */

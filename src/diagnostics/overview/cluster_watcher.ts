@@ -26,7 +26,9 @@ export interface ClusterWatcherOptions extends Pick<StatusOptions, "token" | "in
   readonly wallNow: () => number;
   /** Overrides the default advice, which mentions no CLI commands. */
   readonly advise?: ClusterAdviser | undefined;
-  /** Lets the activity outlive this watcher. */
+  /**
+   * The buffer for the nodes' events and request rates. Pass one to keep them beyond this watcher's lifetime.
+   */
   readonly activity?: ActivityBuffer;
 }
 

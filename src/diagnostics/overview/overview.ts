@@ -19,7 +19,10 @@ export interface Overview {
   /** The leader of the highest term, or 0 if there is none. */
   readonly leader: number;
   readonly term: number;
-  /** The cluster tolerates `available - quorum` more failures. */
+  /**
+   * The number of voters, how many of them can acknowledge a write, and how many make a quorum. The cluster
+   * tolerates `available - quorum` more failures.
+   */
   readonly voters: { readonly total: number; readonly available: number; readonly quorum: number };
   /** The storage quota; null if no node reports one. */
   readonly quota:
@@ -32,9 +35,9 @@ export interface Overview {
   /** All members and other polled nodes, sorted by id. */
   readonly nodes: readonly NodeOverview[];
   readonly brokenLinks: readonly BrokenLink[];
-  /** The last ten minutes, oldest first. Intervals without data are omitted. */
+  /** Throughput and latency over the last ten minutes, oldest first. Intervals without data are omitted. */
   readonly load: readonly LoadSample[];
-  /** Newest first. */
+  /** The recent events of all nodes, newest first. */
   readonly timeline: readonly TimelineEvent[];
 }
 
@@ -73,9 +76,9 @@ export interface NodeDetails extends ReportedStatus {
   readonly firstLogIndex: number;
   readonly snapshotIndex: number;
   readonly durableIndex: number;
-  /** How far it is behind the leader's log as of the previous poll. */
+  /** How many entries the node's log is behind the leader's log as of the previous poll. */
   readonly lagEntries: number;
-  /** An upper bound on the staleness of its state; null if unknown. */
+  /** An upper bound on the staleness of the node's state; null if unknown. */
   readonly ageMs: number | null;
   /** Whether `ageMs` is abnormally high. */
   readonly isStale: boolean;
@@ -83,7 +86,7 @@ export interface NodeDetails extends ReportedStatus {
   readonly diskLatencyMs: number;
   /** The round trip to the leader; null on the leader and without contact. */
   readonly roundTripMs: number | null;
-  /** The delays that are abnormally long. */
+  /** The abnormally long delays of the node's disk, its link to the leader, and its host. */
   readonly slowness: readonly Slowness[];
   /** The upper ends of the effective and the configured election timeout. */
   readonly electionTimeoutMs: number;
@@ -92,7 +95,7 @@ export interface NodeDetails extends ReportedStatus {
   readonly waitingReads: number;
   /** Traffic to each peer since startup. */
   readonly traffic: readonly TrafficReport[];
-  /** Replication progress, if it is the leader. */
+  /** The replication progress of each follower, if this node is the leader. */
   readonly followers: readonly FollowerReport[];
 }
 
@@ -124,7 +127,7 @@ export interface TimelineEvent {
   readonly wallMs: number;
   /** The node that the event is about. */
   readonly node: number;
-  /** See packraft's `EventReport`. */
+  /** The kind of event, such as "elected" or "peerDown". See packraft's `EventReport`. */
   readonly kind: string;
   /** A full sentence. */
   readonly text: string;

@@ -18,9 +18,15 @@ import {
 } from "./commands.ts";
 import type { Listener, ServerMessages } from "../log/message_logger.ts";
 
-/** An active console polls several times a second. */
+/**
+ * How long a console session may go without polling before it stops collecting events. An active console
+ * polls several times a second.
+ */
 const IDLE_TIMEOUT_MS = 10_000;
-/** Buffer limits, chosen so that a full buffer fits in one response. */
+/**
+ * The maximum number of event lines that a session buffers. With `MAX_LINE_CHARACTERS`, it is chosen so that
+ * a full buffer fits in one response.
+ */
 const MAX_LINES = 1_000;
 const MAX_LINE_CHARACTERS = 340;
 
@@ -56,12 +62,12 @@ class Session implements Listener, ConsoleSettings {
   }
 }
 
-/** Sessions are keyed by the object identity of `Connection`. */
+/** A node's console sessions, one per connection. They are keyed by the object identity of `Connection`. */
 export class Consoles<Connection extends object> {
   readonly #node: ConsoleNode;
   /** A session lives as long as its connection, so its settings survive idle periods. */
   readonly #sessions = new WeakMap<Connection, Session>();
-  /** Least recently polled first. */
+  /** The sessions that are collecting events, least recently polled first. */
   readonly #active = new Set<Session>();
 
   constructor(node: ConsoleNode) {
@@ -69,9 +75,10 @@ export class Consoles<Connection extends object> {
   }
 
   /**
-   * Executes a command line. Call the returned function at the end of the iteration, so that the response
-   * includes the events that the command caused. Invalid input yields an error response, which scripts can
-   * detect; buffered events then wait for the next response.
+   * Executes a console command line, and returns a function that builds the response. Call that function at
+   * the end of the event loop iteration, so that the response includes the events that the command caused.
+   * Invalid input yields an error response, which scripts can detect; buffered events then wait for the next
+   * response.
    */
   run(connection: Connection, line: string): () => ClientResponse {
     const session = this.#touchSession(connection);
@@ -131,7 +138,10 @@ export class Consoles<Connection extends object> {
     return session;
   }
 
-  /** Without this, a script that connects every minute would leak thousands of listeners. */
+  /**
+   * Stops collecting events for sessions that have not polled recently. Otherwise a script that connects
+   * every minute would leak thousands of listeners.
+   */
   #detachIdleSessions(): void {
     const nowMs = this.#node.now();
     for (const session of this.#active) {

@@ -16,11 +16,15 @@ import { type Replica, truncateUtf8 } from "../../replica/mod.ts";
 import { formatRequiredVersion, previewBytes } from "../log/message_format.ts";
 
 const MAX_ENTRIES = 1_000;
-/** Disk reads block the event loop. */
+/**
+ * The limit on how much of the log one console command reads from disk, because those reads block the event
+ * loop.
+ */
 const MAX_READ_BYTES = 8 * 1024 * 1024;
 /**
- * Limits each line (one entry can hold a thousand mutations) and ends the output once the total reaches it.
- * At up to 3 B per character, the result fits in one response; an oversized response would crash the node.
+ * The maximum length of one line, and the total length after which no more entries are shown. A line needs a
+ * limit because one entry can hold a thousand mutations. At up to 3 B per character, the result fits in one
+ * response; an oversized response would crash the node.
  */
 const MAX_CHARACTERS = 160_000;
 
@@ -77,7 +81,10 @@ function formatContent({ kind, data }: Entry, machineName: string): string {
   }
 }
 
-/** Includes the feature level; otherwise an entry that only raises it would look like the previous one. */
+/**
+ * Formats the members of a configuration entry with their roles. Includes the version that the feature level
+ * requires; otherwise an entry that only raises the level would look like the previous one.
+ */
 export function formatMembership({ members, levels = [] }: Membership): string {
   return `members: ${members.map(({ id, role }) => `${id} (${role})`).join(", ")}${
     formatRequiredVersion(levels)

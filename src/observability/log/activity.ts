@@ -31,7 +31,10 @@ interface Traffic {
 }
 
 const MIN_DOWN_AFTER_MS = 2_000;
-/** A candidate sends a request only once per election timeout. */
+/**
+ * How long a peer may leave requests unanswered before it is recorded as down, in maximum election timeouts.
+ * It exceeds 1 because a candidate sends a request only once per election timeout.
+ */
 const DOWN_AFTER_TIMEOUTS = 1.5;
 
 interface Clocks {
@@ -59,7 +62,9 @@ export class ActivityTracker {
     this.#downAfterMs = Math.max(MIN_DOWN_AFTER_MS, DOWN_AFTER_TIMEOUTS * maxElectionTimeoutMs);
   }
 
-  /** Makes a restart visible even if it is too quick for the peers to notice. */
+  /**
+   * Records a "started" event, which makes a restart visible even if it is too quick for the peers to notice.
+   */
   recordStart(): void {
     this.#record("started", "started");
   }
@@ -95,7 +100,10 @@ export class ActivityTracker {
     if (type === "AppendEntriesRequest" || type === "InstallSnapshotRequest") this.#leaderContactMs = nowMs;
   }
 
-  /** Ignores the kinds of events that a peer can trigger repeatedly. */
+  /**
+   * Adds a replica event to the recent events. Ignores untracked kinds, such as those that a peer can trigger
+   * repeatedly.
+   */
   recordEvent(event: ReplicaEvent): void {
     if (!TRACKED_EVENTS.has(event.kind)) return;
     const kind = event.kind === "role" ? classifyRoleChange(event) : event.kind;

@@ -77,7 +77,7 @@ export function politePeerMessage(message: PeerMessage): string {
   }
 }
 
-/** Each reason follows "I'm sorry, ". */
+/** The courteous wording of each reason for rejecting a vote. Each follows "I'm sorry, ". */
 const VOTE_REJECTIONS: Readonly<Record<VoteRejection, string>> = {
   none: "I have no reason",
   staleTerm: "that term is over",

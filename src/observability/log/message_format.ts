@@ -19,7 +19,7 @@ import { formatSize, nodeList } from "../../text/mod.ts";
 
 const MAX_SHOWN_BYTES = 40;
 
-/** Omits the sender and receiver, which the caller prefixes. */
+/** Describes a Raft message in one line. Omits the sender and receiver, which the caller prefixes. */
 export function formatPeerMessage(message: PeerMessage): string {
   const { term } = message;
   switch (message.type) {
@@ -153,7 +153,10 @@ export function formatClientRequest(request: ClientRequest): string {
   }
 }
 
-/** The store's queries are binary, so their names say more than their bytes. */
+/**
+ * Returns a short label for a query: its name if it is a query of the key-value store, and otherwise a
+ * preview of its bytes. The store's queries are binary, so their names say more than their bytes.
+ */
 export function previewQuery({ machine, query }: MachineField & { readonly query: Uint8Array }): string {
   const type = machine === KEY_VALUE_NAME ? findQueryType(query) : undefined;
   return type === undefined ? previewBytes(query) : `"${type.name}"`;
@@ -231,7 +234,7 @@ const CONFIGURATION_REASONS = {
   snapshot: " (restored from a snapshot)",
 };
 
-/** Returns a predicate that the caller prefixes with the subject, such as "node 1 ". */
+/** Describes an event as a sentence without its subject, which the caller prefixes, as in "node 1 ". */
 // deno-lint-ignore drafty/max-function-lines -- one flat, exhaustive switch
 export function formatReplicaEvent(event: ReplicaEvent): string {
   switch (event.kind) {

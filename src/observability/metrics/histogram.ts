@@ -68,7 +68,7 @@ export class Histogram {
     return this.#sumMs;
   }
 
-  /** NaN if the histogram is empty, as are the maximum and the percentiles. */
+  /** The smallest sample. NaN if the histogram is empty, as are the maximum and the percentiles. */
   get minMs(): number {
     return this.#minMs;
   }
@@ -85,8 +85,8 @@ export class Histogram {
   }
 
   /**
-   * Sample counts for coarser ranges with these ascending lower bounds. The first range includes smaller
-   * samples.
+   * Regroups the samples into coarser ranges with the ascending lower bounds `startsMs`, and returns the
+   * count of each range. The first range also includes the samples below its bound.
    */
   countsFrom(startsMs: readonly number[]): number[] {
     const counts = startsMs.map(() => 0);

@@ -24,19 +24,23 @@ export interface NodeMetricsOptions {
   readonly wallNow: () => number;
 }
 
-/** Shared by all requests of one kind that arrived in the same event loop iteration. */
+/**
+ * The start time for measuring request latency, shared by all requests of one kind that arrived in the same
+ * event loop iteration.
+ */
 export interface RequestTiming {
   readonly kind: RequestKind;
   readonly startMs: number;
-  /** How many of them have succeeded in the current iteration. */
+  /** How many of the requests that share this timing have succeeded in the current event loop iteration. */
   servedCount: number;
 }
 
 export interface TimedRequester {
   timed: RequestTiming | undefined;
   /**
-   * Set for the HTTP APIs. Their writes may be forwarded or attempted twice, and their reads never reach the
-   * replica, so the node that the client called records their outcome, not the replica.
+   * Whether the request's latency and outcome are recorded by the node that the client called, instead of by
+   * the replica that handles it. Set for the HTTP APIs, whose writes may be forwarded or attempted twice, and
+   * whose reads never reach the replica.
    */
   readonly isTimedByService?: boolean;
 }
@@ -50,8 +54,8 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   readonly fsyncs = new Histogram();
   readonly applies = new Histogram();
   /**
-   * Each successful request counts once, at the node that served the client, so these also give the
-   * throughput.
+   * The latencies of successful requests, by kind. Each request counts once, at the node that served the
+   * client, so these histograms also give the throughput.
    */
   readonly latencies: Readonly<Record<RequestKind, Histogram>> = {
     read: new Histogram(),
@@ -59,8 +63,8 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
     other: new Histogram(),
   };
   /**
-   * Kept apart: without a quorum, clients retry and are rejected quickly, which would look like a fast
-   * cluster.
+   * The durations of failed requests. They are kept apart from `latencies` because without a quorum, clients
+   * retry and are rejected quickly, which would look like a fast cluster.
    */
   readonly failures = new Histogram();
   readonly elections = new LabeledCounter();
@@ -79,7 +83,10 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   /** The start of the current iteration. */
   #startMs = 0;
   #timed: Partial<Record<RequestKind, RequestTiming>> = {};
-  /** Recorded when the iteration ends, which saves reading the clock for each response. */
+  /**
+   * The timings of the requests that succeeded in this event loop iteration. Their latencies are recorded
+   * when the iteration ends, which saves reading the clock for each response.
+   */
   readonly #served: RequestTiming[] = [];
   /** The arrival time of the oldest write that has not been proposed yet. */
   #queuedMs: number | undefined;
@@ -211,7 +218,10 @@ const SNAPSHOT_EVENTS = {
   sendingSnapshot: "sent",
 } as const;
 
-/** The client repeats a redirected request, and each put of a batch that had no effect. They count then. */
+/**
+ * The number of requests that a response counts as served. A redirect counts as none, and neither do the puts
+ * of a batch that had no effect: the client sends those again, and they are counted then.
+ */
 function countServed(response: ClientResponse | undefined): number {
   if (response?.type === "RedirectResponse") return 0;
   if (response?.type !== "PutManyResponse") return 1;
@@ -256,7 +266,11 @@ class CommitTimer {
     this.#commits = commits;
   }
 
-  /** The acknowledgement that commits an earlier batch arrived just before `startMs`. */
+  /**
+   * Records the entries that a leader appended in one event loop iteration, and the latency of those now
+   * committed. A batch from an earlier iteration counts as committed at `startMs`, because the
+   * acknowledgement that commits it arrived just before.
+   */
   recordIteration(startMs: number, endMs: number, { role, lastLogIndex, commitIndex }: LogProgress): void {
     if (role !== "leader") {
       while (this.#batches.shift() !== undefined);

@@ -15,7 +15,10 @@ import {
 const INTERVAL_MS = 5_000;
 const MAX_INTERVALS = 120;
 const MAX_GAPS = 50;
-/** Matches DraftySlowFailures in `deploy/alerts.yml`. It must be the bound of a bucket. */
+/**
+ * The duration above which a failed request counts as slow. It matches the alert DraftySlowFailures in
+ * `deploy/alerts.yml`, and must be the bound of a histogram bucket.
+ */
 const SLOW_FAILURE_MS = 500;
 
 /** Metrics for one interval. Latencies are null if there were no samples. */
@@ -26,7 +29,7 @@ export interface Interval {
   /** Client requests that this node served successfully. */
   readonly reads: number;
   readonly writes: number;
-  /** Their latencies. */
+  /** Latency percentiles of the successful requests; null if there were none. */
   readonly readP50Ms: number | null;
   readonly readP99Ms: number | null;
   readonly writeP50Ms: number | null;

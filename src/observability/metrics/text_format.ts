@@ -18,7 +18,7 @@ export function formatMetrics(families: readonly Family[]): string {
   }).join("");
 }
 
-/** Prometheus buckets are cumulative. */
+/** Formats the bucket, sum and count lines of one histogram. Prometheus buckets are cumulative. */
 function histogramLines(name: string, labels: Labels = {}, { buckets, sumMs }: Histogram): string[] {
   let total = 0;
   const lines = buckets.map((count, at) => {

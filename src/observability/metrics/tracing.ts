@@ -25,7 +25,10 @@ export interface Tracer {
   startSpan(name: string, attributes: Readonly<Record<string, string | number>>, parent?: TraceParent): Span;
 }
 
-/** A follower that lags by more batches than this receives them without trace context. */
+/**
+ * The number of recent batches whose trace context a leader keeps. A follower that lags by more batches
+ * receives the older ones without trace context.
+ */
 const MAX_RETAINED_TRACES = 64;
 
 export class WriteTracer implements ReplicaObserver<object> {
@@ -36,7 +39,7 @@ export class WriteTracer implements ReplicaObserver<object> {
   #write: Span | undefined;
   /** The spans of recent batches, oldest first, for lagging followers. */
   readonly #logged: { readonly index: number; readonly write: Span }[] = [];
-  /** Covers a follower's work in the current iteration. */
+  /** The span that covers a follower's handling of traced entries, until they are durable. */
   #followerSpan: Span | undefined;
   #lastLogIndex = 0;
   /** The traced write that is waiting for an fsync. */

@@ -44,13 +44,20 @@ export interface EarlierState {
   /** In key order. */
   readonly entries: readonly EarlierEntry[];
   readonly description: string;
-  /** Selects the same state again, which an age would not. */
+  /**
+   * The command-line options that select the same state again, such as `--to 42`. A relative age such as
+   * `--to 10m` would select a different state later.
+   */
   readonly option: string;
   readonly revision?: number;
-  /** Set if the source is the cluster's history, which the revert's own writes can evict. */
+  /**
+   * The point in the cluster's history at which the state was read; unset if the source is a file. The
+   * revert's own writes can evict that history.
+   */
   readonly livePoint?: PointInTime;
   /**
-   * The source records neither encodings nor drafty's TTLs, so a key with the same value counts as unchanged.
+   * Whether the source records neither encodings nor drafty's TTLs, as with an etcd snapshot. A key with the
+   * same value then counts as unchanged.
    */
   readonly hasOnlyValues?: boolean;
 }
@@ -139,7 +146,7 @@ export function readFromFile(context: ClientContext, scope: Scope, path: string)
   return { ...read(context, scope, path), option: `--from ${shellWord(path)}` };
 }
 
-/** Reads the history that a backup contains. */
+/** Reads the state at `point` from the history that the backup file at `path` contains. */
 export function readFromSavedHistory(
   { io }: ClientContext,
   scope: Scope,

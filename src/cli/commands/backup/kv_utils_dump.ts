@@ -29,7 +29,10 @@ const VIEWS: readonly (new (buffer: ArrayBuffer) => ArrayBufferView)[] = [
   BigUint64Array,
 ];
 
-/** In drafty's own exports, `value` is a string or `{"hex":…}`. */
+/**
+ * Whether a line comes from a `@deno/kv-utils` dump, in which `value` has a type tag. In drafty's own
+ * exports, `value` is a string or `{"hex":…}`.
+ */
 export function isKvUtilsEntry({ key, value }: JsonObject): boolean {
   return Array.isArray(key) && isObject(value) && "type" in value;
 }

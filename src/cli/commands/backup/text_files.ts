@@ -22,20 +22,27 @@ async function* fileChunks(path: string): AsyncGenerator<Uint8Array, void> {
 }
 
 export interface FileOutput extends Disposable {
-  /** Blocks, which provides backpressure: the client would buffer everything for a slow destination. */
+  /**
+   * Writes synchronously. Blocking provides backpressure: otherwise the client would buffer everything for a
+   * slow destination.
+   */
   write(data: string | Uint8Array): void;
   /** Fsyncs the file and renames it into place, so that a partial file never replaces an existing one. */
   finish(): void;
 }
 
-/** Returns "-" for each name of standard output, since Deno does not let a program open it by its path. */
+/**
+ * Returns the path of an output argument. `/dev/stdout` and `/dev/fd/1` become "-", since Deno does not let a
+ * program open standard output by its path.
+ */
 export function parseOutputPath(word = "-"): string {
   return word === "/dev/stdout" || word === "/dev/fd/1" ? "-" : word;
 }
 
 /**
- * Confirms before it replaces a file. Follows symlinks and writes directly to pipes and devices, because a
- * rename would replace them.
+ * Opens a file for writing, or standard output for "-". Asks for confirmation before replacing a non-empty
+ * file. A regular file is written under a temporary name and then renamed. Follows symlinks and writes
+ * directly to pipes and devices, because a rename would replace them.
  */
 export async function openOutput(requestedPath: string, { io, confirm }: Output): Promise<FileOutput> {
   if (requestedPath === "-") return { write: (data) => io.out(data), finish() {}, [Symbol.dispose]() {} };

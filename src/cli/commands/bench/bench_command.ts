@@ -29,7 +29,7 @@ import {
 const NODE_COUNT = 3;
 /** JIT warm-up time for clients and nodes. Capped at the duration of the measurement. */
 const WARM_UP_SECONDS = 1;
-/** Allows for a slow first election on a busy host. */
+/** How long to wait for the temporary cluster's first leader. Allows for a slow election on a busy host. */
 const ELECTION_WAIT_MS = 30_000;
 const CONNECT_TIMEOUT_MS = 5_000;
 const PRELOAD_CONNECTIONS = 4;

@@ -80,7 +80,7 @@ export function parseBenchOptions(args: Arguments<typeof BENCH_OPTIONS>) {
     keys: args.keys ?? DEFAULT_KEYS,
     seconds: args.seconds ?? DEFAULT_SECONDS,
     oneShot: args.oneShot === true,
-    /** Undefined to start a temporary cluster. */
+    /** The addresses of the cluster to measure, or undefined to start a temporary cluster. */
     servers: args.server,
     credentials: { ...loadCredentials(args), platform: addressPlatform(args), insecure: args.insecure },
     isJson: args.json === true,

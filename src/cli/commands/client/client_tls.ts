@@ -11,13 +11,18 @@ import type { ClientArguments } from "../../options.ts";
 import { loadConfig } from "../../settings.ts";
 import { createFileProvider, hasToken } from "./credentials.ts";
 
-/** These override the configured paths. Without a configuration, DRAFTY_TLS_CA enables TLS. */
+/**
+ * The environment variables that override the configured TLS file paths. Without a configuration,
+ * DRAFTY_TLS_CA enables TLS.
+ */
 const VARIABLES = { ca: "DRAFTY_TLS_CA", cert: "DRAFTY_TLS_CERT", key: "DRAFTY_TLS_KEY" } as const;
 
 type Paths = Partial<Pick<TlsConfig, "ca" | "cert" | "key">>;
 
 /**
- * The client certificate comes only from the environment: the configuration's certificates belong to nodes.
+ * Creates the platform through which a client connects, with TLS if `--ca`, the environment or `tls` names a
+ * CA. The client certificate comes only from the environment: the configuration's certificates belong to
+ * nodes.
  */
 export function clientPlatform(
   args: ClientArguments,
@@ -44,8 +49,9 @@ export function clientPlatform(
 }
 
 /**
- * For commands that need no configuration. The token is sent in the first message, before a node can demand
- * TLS, so with `--server` and a token, `[tls]` in `./cluster.toml` applies unless a TLS variable is set.
+ * Creates the client platform, with its TLS settings, for commands that need no configuration. The token is
+ * sent in the first message, before a node can demand TLS. So with `--server` and a token, `[tls]` in
+ * `./cluster.toml` applies unless `--ca` or a TLS variable is set.
  */
 export function addressPlatform(args: ClientArguments): ClientPlatform {
   const hasOverride = args.ca !== undefined ||
@@ -59,7 +65,9 @@ export function caEnvironment(tls: TlsConfig | undefined, node: number): Record<
   return tls === undefined ? {} : { [VARIABLES.ca]: tls.ca.replaceAll("{node}", `${node}`) };
 }
 
-/** For a node acting as a client: presents the node's own certificate. */
+/**
+ * Creates the platform for a node that acts as a client. With TLS, it presents the node's own certificate.
+ */
 export function nodePlatform(tls: TlsConfig | undefined, cluster: string, node: number): ClientPlatform {
   if (tls === undefined) return runtimePlatform();
   const own = (path = "") => path.replaceAll("{node}", `${node}`);
@@ -79,8 +87,8 @@ function createPlatform({ ca, cert, key }: Paths, cluster: string, optional = fa
 }
 
 /**
- * Rejects a file of another kind now. Otherwise every connection would fail, and the nodes would seem to be
- * down.
+ * Reads a PEM file, and throws if it has no block of the given `kind`. Without this early check, every
+ * connection would fail, and the nodes would seem to be down.
  */
 function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): string {
   let text: string;

@@ -14,7 +14,11 @@ import { IoError } from "../../terminal/io.ts";
 /** A client's authentication and transport options. `platform` carries the TLS settings. */
 export type Credentials = Pick<ClientOptions, "token" | "platform" | "insecure">;
 
-/** `--token-file` takes precedence over the environment. @throws {IoError} if the file cannot be read */
+/**
+ * Loads the access token, if any. `--token-file` takes precedence over the environment.
+ *
+ * @throws {IoError} if the file cannot be read
+ */
 export function loadCredentials(args: ClientArguments): Credentials {
   const tokenFile = args.tokenFile;
   const token = tokenFile === undefined ? environmentVariable("DRAFTY_TOKEN") : undefined;
@@ -24,8 +28,9 @@ export function loadCredentials(args: ClientArguments): Credentials {
 }
 
 /**
- * Reads a file now, so that errors are reported early, and again on each call, so that a long-running command
- * survives a rotation. A pipe can be read only once.
+ * Returns a function that provides a file's current contents. The file is read now, so that errors are
+ * reported early, and again on each call, so that a long-running command survives a rotation. A pipe is read
+ * only once.
  */
 export function createFileProvider(path: string, read: (path: string) => string): () => string {
   let text = read(path);
@@ -39,7 +44,10 @@ export function createFileProvider(path: string, read: (path: string) => string)
   };
 }
 
-/** Does not read the token file, which may be a pipe that can be read only once. */
+/**
+ * Whether a token or a token file is specified. Does not read the file, which may be a pipe that can be read
+ * only once.
+ */
 export function hasToken(args: ClientArguments): boolean {
   return args.tokenFile !== undefined ||
     (environmentVariable("DRAFTY_TOKEN") ?? environmentVariable("DRAFTY_TOKEN_FILE")) !== undefined;

@@ -147,7 +147,10 @@ async function getMany(context: ClientContext<typeof GET_OPTIONS>): Promise<Resu
   return missing.length === 0 ? {} : { exitCode: EXIT_CODES.failure };
 }
 
-/** Only a hint, so it must neither fail nor wait long. */
+/**
+ * Returns a hint if a missing plain key exists in the database that etcd clients use. This is only a hint, so
+ * the lookup ignores errors and has a short timeout.
+ */
 async function suggestEtcdDatabase(
   { client, args, isPolite }: ClientContext<typeof GET_OPTIONS>,
   key: ParsedKey,

@@ -47,7 +47,11 @@ export async function runConnected(invocation: Invocation, io: CliIo): Promise<n
   return await runOnConnection(invocation, commandIo, connection);
 }
 
-/** Looks up a member that the configuration does not list, or any member if DRAFTY_SERVER is set. */
+/**
+ * Asks the cluster for the client address of `node`, if the configuration does not list that node or
+ * DRAFTY_SERVER is set. Resolves to undefined if no lookup is needed, or if the lookup through the configured
+ * nodes finds nothing.
+ */
 async function lookUpMemberAddress(args: ClientArguments, node: number, io: CliIo) {
   const isNode = ({ id }: { id: number }) => id === node;
   if (args.server ? !isFromVariable(args, "server") : loadConfig(args).nodes.some(isNode)) return undefined;
@@ -65,7 +69,7 @@ async function lookUpMemberAddress(args: ClientArguments, node: number, io: CliI
  * blocked write would prevent both renewing the lease and terminating the program.
  */
 class BufferedStderr implements AsyncDisposable {
-  /** Its `err` queues messages in order and returns immediately. */
+  /** A copy of the original `io` whose `err` queues messages in order and returns immediately. */
   readonly io: CliIo;
   #written = Promise.resolve();
 

@@ -1,6 +1,6 @@
 /**
- * What happens when the node that `--node` selected is down. Most commands go to the others, and the rest
- * name it.
+ * Handles the case that the node selected by `--node` is down. Most commands fall back to the other nodes.
+ * The rest fail with an error that names the selected node.
  *
  * @module
  */
@@ -21,8 +21,8 @@ export function staysOnNode({ command, args }: Pick<Invocation, "command" | "arg
 }
 
 /**
- * Runs a command. If it stays on its node and cannot reach it, the error names that node instead of the
- * cluster.
+ * Runs a command. If the command must not fall back to another node and the selected node is unreachable, the
+ * error names that node instead of the cluster.
  */
 export async function runOnConnection(invocation: Invocation, io: CliIo, connection: Connection) {
   try {
@@ -36,7 +36,10 @@ export async function runOnConnection(invocation: Invocation, io: CliIo, connect
   }
 }
 
-/** Finds out why one node does not respond. The others may be working. */
+/**
+ * Finds out why one node does not respond, and returns an error with the cause. The error names only that
+ * node, because the others may be working.
+ */
 export async function createNodeUnreachableError({ node, address }: Target, { platform }: Credentials) {
   // Imported lazily to keep startup fast.
   const { diagnoseUnreachable, UNREACHABLE_MESSAGES } = await import("../../../diagnostics/mod.ts");

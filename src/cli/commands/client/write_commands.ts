@@ -201,7 +201,10 @@ function readValue(path: string, io: CliIo): Uint8Array {
   throw new UsageError(`${location} exceeds the maximum value size of ${MAX_VALUE_BYTES} B`);
 }
 
-/** The client rejects an `ifVersion` that is undefined. */
+/**
+ * Returns the `ifVersion` option of a write, or no option if it is unset: the client rejects an `ifVersion`
+ * that is undefined.
+ */
 function toCondition({ ifVersion }: { readonly ifVersion?: string }): { ifVersion?: string } {
   return ifVersion === undefined ? {} : { ifVersion };
 }

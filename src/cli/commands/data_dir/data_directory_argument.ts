@@ -12,7 +12,8 @@ import type { Result } from "../../output.ts";
 const NODE_FILE = /^(log|snapshot)-\d+\.pack$/;
 
 /**
- * Wraps `drafty NAME DIR`, translating file system errors so that they are not reported as internal errors.
+ * Validates the DIR argument of `drafty NAME DIR` and calls `run` with its path. Translates file system
+ * errors, so that they are not reported as internal errors.
  *
  * @param fileKinds the files that the command takes instead of a directory
  */
@@ -36,7 +37,10 @@ export async function translateDirectoryErrors(path: string, run: () => Result |
   }
 }
 
-/** True for a directory such as `data/1`, false for its parent. */
+/**
+ * Whether `path` directly contains a node's log segments or snapshots: true for a directory such as `data/1`,
+ * false for its parent.
+ */
 export function isNodeDirectory(path: string): boolean {
   return listDirectory(path).some((name) => NODE_FILE.test(name));
 }
@@ -47,7 +51,8 @@ export function parseDirectory(command: string, word: string | undefined): strin
 }
 
 /**
- * etcd's directory, or a parent such as `data`, would otherwise be reported as full of unrecognized files.
+ * Throws a specific error if `path` is etcd's data directory, or a parent of node directories such as `data`.
+ * Either would otherwise be reported as full of unrecognized files.
  */
 function rejectWrongDirectory(command: string, path: string): void {
   if (isNodeDirectory(path)) return;
@@ -68,7 +73,10 @@ function rejectWrongDirectory(command: string, path: string): void {
   );
 }
 
-/** Empty if the directory is unreadable; the next access reports the error. */
+/**
+ * Returns the names in a directory, or none if the directory is unreadable; the next access reports that
+ * error.
+ */
 function listDirectory(path: string): string[] {
   try {
     return [...Deno.readDirSync(path)].map(({ name }) => name);

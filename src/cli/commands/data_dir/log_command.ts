@@ -32,7 +32,7 @@ interface Range {
   readonly to: number;
 }
 
-/** Longer keys and values are truncated in text output. */
+/** The number of bytes of a key or value that text output shows. The rest is truncated. */
 const MAX_SHOWN_BYTES = 60;
 
 const UNVERIFIED_LABELS = {
@@ -259,7 +259,7 @@ function* expandBatches(records: Iterable<InspectedRecord>): Generator<Inspected
   }
 }
 
-/** The range filters only entries; other records are always shown. */
+/** Whether to print a record. The index range filters only entries; other records are always shown. */
 function isShown(record: InspectedRecord, { from, to }: Range): boolean {
   if (record.kind !== "record" || record.content.type !== "entry") return true;
   const { index } = record.content.entry;
@@ -277,8 +277,9 @@ function getMachineName({ owner }: Inspection): string {
 type Write = Omit<ReturnType<typeof decodeCommand>, "kind"> & { readonly kind: "put" | "delete" | "command" };
 
 /**
- * For commands other than put and delete, `key` is empty and `value` holds the whole command: formatted as
- * text for the key-value store, raw for a custom state machine.
+ * Decodes the client write in a log entry, or returns undefined if the entry is not a command or cannot be
+ * decoded. For commands other than put and delete, `key` is empty and `value` holds the whole command:
+ * formatted as text for the key-value store, raw for a custom state machine.
  */
 function decodeWrite(entry: Entry, machine: string): Write | undefined {
   if (entry.kind !== "command") return undefined;
@@ -293,7 +294,7 @@ function decodeWrite(entry: Entry, machine: string): Write | undefined {
   });
 }
 
-/** Returns undefined if this version cannot decode the entry. */
+/** Returns the result of `read`, or undefined if it throws because this version cannot decode the entry. */
 function tryDecode<T>(read: () => T): T | undefined {
   try {
     return read();

@@ -31,8 +31,9 @@ const WAYS_ON =
   "to take the whole cluster back to the backup, stop all old nodes first";
 
 /**
- * Asks the configured nodes for their status. Returns a warning, since a node that does not respond may still
- * run.
+ * Checks that the backup's cluster is not running, by asking the configured nodes for their status. Returns a
+ * warning even if no leader is found, since a node that does not respond may still be running. For an etcd
+ * snapshot, warns only if a node already leads a cluster.
  *
  * @param uid of the backup's cluster; undefined for an etcd snapshot
  * @param path the directory to restore into

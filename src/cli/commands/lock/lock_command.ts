@@ -18,11 +18,11 @@ import { RunningProgram } from "./running_program.ts";
 import { SignalRelay } from "./signal_relay.ts";
 import { requirePosix } from "../../../platform/operating_system.ts";
 
-/** How long the lock stays held after this host fails. */
+/** The default TTL of the lock's lease, which bounds how long the lock stays held after this host fails. */
 const DEFAULT_TTL_MS = 10_000;
 /**
- * The fraction of the TTL between SIGTERM and SIGKILL when the lock is lost. Another client can acquire it
- * soon after.
+ * The grace period between SIGTERM and SIGKILL when the lock is lost, as a fraction of the TTL. It is short
+ * because another client can acquire the lock soon after.
  */
 const GRACE_FRACTION = 0.1;
 
@@ -113,7 +113,9 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
   }
 }
 
-/** Says why the lock stays taken if it cannot be released, since the next holder then has to wait. */
+/**
+ * Releases the lock. If that fails, prints why the lock stays taken, since the next holder then has to wait.
+ */
 async function release({ io, calls, showClientWarnings }: ClientContext, held: Lock): Promise<void> {
   // Show the client's warnings, which is how it reports that the cluster rejected the release.
   showClientWarnings((line) => io.err(`${line}\n`));
@@ -127,7 +129,7 @@ async function release({ io, calls, showClientWarnings }: ClientContext, held: L
   }
 }
 
-/** The text is empty unless the holder has passed the `value` option. */
+/** Names a lock's holder for a message. The holder's `text` is empty unless it passed the `value` option. */
 function describeHolder({ text }: LockHolder): string {
   return text === "" ? "another client" : text;
 }

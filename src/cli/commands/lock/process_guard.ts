@@ -11,9 +11,11 @@
 import { SHELL, WALK_SCRIPT } from "./process_tree.ts";
 
 /**
- * Each input line replaces the list of root processes. All processes are stopped before any is killed:
- * otherwise they could fork during the walk, or be reparented out of its reach. The marker variable ($1)
- * finds those already orphaned, and the program itself if we died before reporting its pid.
+ * The guard's shell script, which kills the tracked processes and their descendants when its input closes.
+ * Each input line replaces the list of tracked processes. All processes are stopped before any is killed:
+ * otherwise they could fork during the walk of the process tree, or be reparented out of its reach. The
+ * marker environment variable, named by $1, finds processes that are already orphaned, and the program itself
+ * if drafty died before reporting its pid.
  */
 const GUARD_SCRIPT = `
 trap '' HUP INT QUIT TERM USR1 USR2 ALRM
@@ -36,14 +38,17 @@ kill -s KILL $found
 
 export class ProcessGuard {
   /**
-   * Set this variable in the program's environment. The name is unique so that nested locks don't overwrite
-   * it.
+   * The name of an environment variable by which the guard finds the program and its orphans. Set it in the
+   * program's environment. The name is unique so that nested locks don't overwrite it.
    */
   readonly marker: string = `DRAFTY_GUARD_${crypto.randomUUID().replaceAll("-", "")}`;
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
 
-  /** Create the guard before the program, so that the program never runs unguarded. */
+  /**
+   * Starts the guard process. Create the guard before starting the program, so that the program never runs
+   * unguarded.
+   */
   constructor() {
     this.#process = new Deno.Command(SHELL, {
       args: ["-c", GUARD_SCRIPT, "lock-guard", this.marker],

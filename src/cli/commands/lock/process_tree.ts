@@ -76,7 +76,10 @@ export async function findLiveProcesses(pids: readonly number[], marker?: string
   }
 }
 
-/** Returns the processes that this user may not signal, such as those that `sudo` has started. */
+/**
+ * Sends `signal` to each process. Returns the processes that this user may not signal, such as those that
+ * `sudo` has started.
+ */
 export function killAll(pids: readonly number[], signal: Deno.Signal): number[] {
   const denied = [];
   for (const pid of pids) {

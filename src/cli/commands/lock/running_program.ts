@@ -9,9 +9,12 @@ import { findLiveProcesses, killAll, processTree } from "./process_tree.ts";
 
 /** Polling interval while waiting for orphans to exit. */
 const POLL_MS = 100;
-/** The number of polls before the wait is reported. */
+/** The number of polls after which the user is told about orphaned processes that have not exited yet. */
 const QUIET_POLLS = 10;
-/** An older list of pids is not carried over to the next signal: the pids may have been reused. */
+/**
+ * How long the pids that were listed for one forwarded signal are carried over to the next signal. Older pids
+ * may have been reused.
+ */
 const MAX_PID_AGE_MS = 5_000;
 
 /** Receives the processes that this user was not permitted to signal. They keep running. */
@@ -39,7 +42,10 @@ export class RunningProgram {
     this.#updateGuard();
   }
 
-  /** Signals only the roots: a program that handles the signal is responsible for its children. */
+  /**
+   * Forwards a signal to the program or, after it has died, to its orphans. Their descendants are not
+   * signalled: a program that handles the signal is responsible for its children.
+   */
   forward(signal: Deno.Signal): void {
     this.#forwarding = this.#forwarding.then(async () => {
       if (performance.now() - this.#knownAtMs > MAX_PID_AGE_MS) this.#knownPids = [];

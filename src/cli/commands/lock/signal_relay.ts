@@ -20,16 +20,22 @@ const EXIT_CODES: Partial<Record<Signal, number>> = {
   SIGPROF: 155,
   ...(Deno.build.os === "linux" ? { SIGSTKFLT: 144, SIGIO: 157, SIGPWR: 158, SIGSYS: 159 } : {}),
 };
-/** Ignored until the program runs: a request to reopen log files must not terminate a standby. */
+/**
+ * Signals that do not cancel the wait for the lock. They are ignored until the program runs, because a
+ * request to reopen log files must not terminate a standby.
+ */
 const NOTIFICATIONS: readonly Signal[] = ["SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGCONT", "SIGURG"];
-/** A terminal sends these to the program too, which should not get them twice. */
+/**
+ * Signals that are not forwarded if standard input is a terminal. The terminal sends them to the program too,
+ * which should not get them twice.
+ */
 const FROM_TERMINAL: readonly Signal[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
 
 export class SignalRelay implements Disposable {
   readonly #cancelled = new AbortController();
   readonly #listeners: (readonly [Signal, () => void])[];
   #forward: ((signal: Signal) => void) | undefined;
-  /** Set if a signal cancelled the wait. */
+  /** The exit code to use if a signal cancelled the wait for the lock; otherwise undefined. */
   exitCode: number | undefined;
 
   constructor() {

@@ -73,8 +73,8 @@ async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<num
 }
 
 /**
- * Any web project may have an `index.html` or a `main.js`. Only those of an earlier playground may be
- * replaced.
+ * Throws if writing the playground to `folder` would overwrite another site's files. Any web project may have
+ * an `index.html` or a `main.js`, and only those of an earlier playground may be replaced.
  */
 async function requireNoOtherSite(folder: string, site: Site): Promise<void> {
   const read = (name: string) => Deno.readTextFile(`${folder}/${name}`).catch(() => undefined);
@@ -103,7 +103,10 @@ function listen(site: Site, hostname: string, port: number | undefined): Deno.Ht
   }
 }
 
-/** Passes the run options on to the page, which validates them: only it knows the scenarios and bugs. */
+/**
+ * Returns the URL fragment that passes the options of a simulator run to the page. The page validates them,
+ * because only it knows the scenarios and bugs.
+ */
 function createFragment({ seed, scenario, bug, size: nodes, storm }: Arguments<typeof OPTIONS>): string {
   const fields = Object.entries({ seed, scenario, bug, nodes, storm }).flatMap(([name, value]) =>
     value ? [[name, `${value}`]] : []

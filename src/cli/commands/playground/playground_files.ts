@@ -7,7 +7,8 @@
 import { UsageError } from "../../errors.ts";
 
 /**
- * {@linkcode embedPlayground} replaces this string. Compression keeps the program, which every node loads,
+ * The playground's files as gzipped JSON in base64. In the source this is a placeholder, which
+ * {@linkcode embedPlayground} replaces in a build. Compression keeps the program, which every node loads,
  * small.
  */
 const GZIP_BASE64 = "<playground files>";
@@ -19,7 +20,10 @@ export async function loadPlayground(): Promise<Record<string, string>> {
   return await new Response(compressed.pipeThrough(new DecompressionStream("gzip"))).json();
 }
 
-/** Embeds the files in a bundled program, if that includes this module. */
+/**
+ * Returns the text of a bundled program with the playground's files embedded. A program that does not include
+ * this module is returned unchanged.
+ */
 export async function embedPlayground(program: string): Promise<string> {
   if (!program.includes(GZIP_BASE64)) return program;
   const json = new Blob([JSON.stringify(await loadPlayground())]);

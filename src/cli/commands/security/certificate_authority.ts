@@ -23,7 +23,7 @@ import { type CertificateIdentity, formatIdentityUri } from "../../../../packraf
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const SERIAL_BYTES = 16;
 const DAY_MS = 24 * 60 * 60 * 1_000;
-/** Certificates are backdated to allow for clock skew. */
+/** How far a certificate's start of validity is moved into the past, to allow for clock skew. */
 const BACKDATE_MS = 60 * 60 * 1_000;
 
 /** A certificate and its private key, both in PEM. */
@@ -102,7 +102,7 @@ export async function issue(
   return { cert: toPem(certificate), key: await keyPem(keys.privateKey) };
 }
 
-/** Only ECDSA P-256 keys in PKCS #8 PEM are supported. */
+/** Whether `pem` is an ECDSA P-256 private key in PKCS #8 PEM, the only supported kind. */
 export function isUsableKey(pem: string): Promise<boolean> {
   return Promise.try(() => importPrivateKey(pem)).then(() => true, () => false);
 }

@@ -10,11 +10,16 @@ export interface PermissionsOptions {
   readonly configPath: string;
   /** The parent of the data directories. */
   readonly storageDirectory: string;
-  /** Its real path, if it involves a symlink. Deno checks both paths when creating a file. */
+  /**
+   * The real path of `storageDirectory`, if that involves a symlink. Deno checks both paths when creating a
+   * file.
+   */
   readonly linkedDirectory?: string | undefined;
   /** The file with the token for `--join`. */
   readonly joinTokenFile?: string | undefined;
-  /** Undefined for flags that work for every node of the configuration. */
+  /**
+   * The node that the flags are for, or undefined for flags that work for every node of the configuration.
+   */
   readonly node: number | undefined;
 }
 
@@ -42,7 +47,10 @@ export function permissionFlags(options: PermissionsOptions): string[] {
   ];
 }
 
-/** Limits the damage that a compromised node can do. `run` is needed only to spawn an attached console. */
+/**
+ * Revokes the Deno permissions that a running node does not need, to limit the damage if it is compromised.
+ * `run` is kept only to spawn an attached console.
+ */
 export function revokePermissions({ hasConsole }: { readonly hasConsole: boolean }): void {
   if (!hasConsole) Deno.permissions.revokeSync({ name: "run" });
   for (const name of ["ffi", "env", "import"] as const) Deno.permissions.revokeSync({ name });

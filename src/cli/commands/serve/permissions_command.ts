@@ -64,7 +64,7 @@ function formatPermissions({ args }: Context<typeof OPTIONS>): Result {
   return { text: `${flags.join(" ")}\n` };
 }
 
-/** Returns undefined if the path has no symlinks, does not exist or is inaccessible. */
+/** Returns the real path, or undefined if the path has no symlinks, does not exist or is inaccessible. */
 function resolveSymlinks(path: string): string | undefined {
   try {
     const target = Deno.realPathSync(path);

@@ -6,10 +6,16 @@
  */
 import { IS_WINDOWS } from "../../../platform/operating_system.ts";
 
-/** A lower limit restricts the connections of even the smallest node. */
+/**
+ * The lowest open file limit that causes no warning. A lower limit restricts the connections of even the
+ * smallest node.
+ */
 const MIN_DESCRIPTORS = 4_096;
 
-/** Call this before the node revokes its permissions. */
+/**
+ * Returns startup warnings about a low open file limit and about V8 flags that are ignored. An
+ * `openFileLimit` of 0 means unknown. Call this before the node revokes its permissions.
+ */
 export function findRuntimeWarnings(
   openFileLimit: number,
   isCompiled = Deno.build.standalone,

@@ -30,7 +30,10 @@ const IGNORED_SIGNALS = ["SIGXFSZ", "SIGTTIN", "SIGUSR2"] as const;
 
 export type StopSignal = keyof typeof STOP_EXIT_CODES | "SIGHUP";
 
-/** Emulates the default signal behaviour when running as PID 1. For commands that need no cleanup. */
+/**
+ * Makes SIGINT and SIGTERM end the process when it runs as PID 1, which would otherwise ignore them. For
+ * commands that need no cleanup.
+ */
 export function exitOnSignals(): void {
   if (Deno.pid !== 1) return;
   for (const [signal, exitCode] of Object.entries(STOP_EXIT_CODES)) {

@@ -12,7 +12,10 @@ import { resolveSettings } from "../../settings.ts";
 import { table } from "../../terminal/table.ts";
 import { NODE_SETTINGS } from "../serve/serve_options.ts";
 
-/** The options that have a variable but no key in the file. */
+/**
+ * The command-line options that can also be set by an environment variable, but not in the configuration
+ * file.
+ */
 const OPTIONS = ["config", "node", "join", "listen", "log", "logLevel", "server"];
 
 export default [defineCommand({

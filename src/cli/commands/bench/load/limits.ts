@@ -9,11 +9,11 @@ import { lowerMedian } from "./latencies.ts";
 
 const HOST = "127.0.0.1";
 const RESPONSE_BYTES = 16;
-/** Discarded, because the JIT, files and sockets are still cold. */
+/** The number of initial samples to discard, because the JIT, files and sockets are still cold. */
 const WARM_UP_SAMPLES = 20;
 const SAMPLES = 300;
 const PREALLOCATED_BYTES = 4 * 1024 * 1024;
-/** Caps each measurement, for slow disks. */
+/** The time after which a measurement stops taking samples, so that it ends soon even on a slow disk. */
 const MAX_DURATION_MS = 1_500;
 
 export interface HostLimits {
@@ -27,7 +27,11 @@ export function minWriteLatencyMs({ fsyncMs, roundTripMs }: HostLimits): number 
   return fsyncMs + roundTripMs;
 }
 
-/** @param directory must be on the same file system as the nodes' data */
+/**
+ * Measures this host's median fsync time and loopback round-trip time for a value of `valueBytes`.
+ *
+ * @param directory must be on the same file system as the nodes' data
+ */
 export async function measureLimits(directory: string, valueBytes: number): Promise<HostLimits> {
   // Measure with at least one byte, even for empty values: a real write still stores its key.
   const bytes = new Uint8Array(Math.max(1, valueBytes)).fill(0x78);

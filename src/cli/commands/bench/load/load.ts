@@ -15,7 +15,7 @@ import {
 } from "../../../../client/mod.ts";
 import { LatencyHistogram } from "./latencies.ts";
 
-/** "mixed" alternates between a put and a get. */
+/** The kinds of request that a benchmark can send. "mixed" alternates between a put and a get. */
 export const LOAD_OPERATIONS = ["put", "get", "mixed"] as const;
 export type LoadOperation = typeof LOAD_OPERATIONS[number];
 
@@ -31,7 +31,7 @@ const CONNECTIONS = 4;
 const PRELOADS_PER_CLIENT = 64;
 const TIMEOUT_MS = 10_000;
 const TICK_MS = 100;
-/** Avoids collisions with application keys. */
+/** The prefix of all benchmark keys, which avoids collisions with application keys. */
 const KEY_PREFIX = "bench-";
 const KEY_DIGITS = 8;
 export const MAX_KEYS = 10 ** KEY_DIGITS;
@@ -42,12 +42,18 @@ export function defaultConnections(inflight: number): number {
   return Math.max(preferred, minConnections(inflight));
 }
 
-/** With fewer connections, writes would queue in the clients instead of reaching the cluster. */
+/**
+ * The fewest connections that can carry `inflight` concurrent writes. With fewer, writes would queue in the
+ * clients instead of reaching the cluster.
+ */
 export function minConnections(inflight: number): number {
   return Math.ceil(inflight / WRITES_PER_CLIENT);
 }
 
-/** The clients that applications use. Each has one connection, or opens one per request with `oneShot`. */
+/**
+ * The clients that generate a benchmark's load. They are ordinary clients, as applications use them. Each has
+ * one connection, or opens one per request with `oneShot`.
+ */
 export class LoadClients implements Disposable {
   readonly all: readonly Client[];
 
@@ -68,7 +74,7 @@ export class LoadClients implements Disposable {
   }
 }
 
-/** A key whose number can be changed in place. */
+/** A benchmark key, such as `bench-00000042`, whose number can be changed in place. */
 class Key {
   readonly bytes = new TextEncoder().encode(KEY_PREFIX + "0".repeat(KEY_DIGITS));
 
@@ -110,13 +116,16 @@ export interface LoadResult {
   readonly inflight: number;
   /** Successful requests per second during the measurement. */
   readonly perSecond: number;
-  /** Covers the requests that started during the measurement. */
+  /** The latencies of the successful requests that started during the measurement, after the warm-up. */
   readonly latencies: LatencyHistogram;
   readonly errors: number;
   readonly firstError: string | undefined;
 }
 
-/** Failed requests are counted and do not stop the run. */
+/**
+ * Runs one workload, with a warm-up, and measures its throughput and latency. Failed requests are counted and
+ * do not stop the run.
+ */
 export async function runLoad({ all }: LoadClients, options: LoadOptions): Promise<LoadResult> {
   const { operation, inflight, seconds, warmUpSeconds, keys, value, onTick } = options;
   const latencies = new LatencyHistogram();
