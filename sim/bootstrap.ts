@@ -11,7 +11,10 @@ import type { SimDisk } from "./platform/mod.ts";
 
 export const MEMBERSHIP_CODEC: MembershipCodec = { encode: encodeMembership, decode: decodeMembership };
 
-/** Hosts are addressed by port; moving a host changes its port. */
+/**
+ * Returns the address of the simulated host whose peer port is `port`. All hosts share one host name, so
+ * moving a host changes its port.
+ */
 export function addressAt(port: number): MemberAddress {
   return { host: "sim", peerPort: port, clientPort: port + CLIENT_PORT_OFFSET };
 }

@@ -6,7 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 import type { Failure, RunResult } from "./run.ts";
 
-/** Every n-th run, starting with the first, is repeated to check determinism. */
+/** The determinism check repeats one run in this many, starting with the first. */
 const RUNS_PER_REPEAT = 50;
 
 /** Runs one seed: as a random run or in a scenario. */
@@ -59,7 +59,10 @@ export async function* campaign(firstSeed: number, count: number, run: Runner): 
   }
 }
 
-/** Repeats a run. A mismatch overrides any other failure, since no seed can then be reproduced. */
+/**
+ * Repeats a run and returns `first`, marked as a determinism failure if the two runs differ. That failure
+ * overrides any other, since no seed can then be reproduced.
+ */
 async function checkDeterminism(first: RunResult, run: Runner): Promise<RunResult> {
   const again = await run(first.seed, { recordTrace: false });
   if (again.traceHash === first.traceHash && again.failure?.detail === first.failure?.detail) return first;

@@ -59,13 +59,16 @@ const DISK_STATE_SUFFIXES = {
 
 const DEFAULTS = defaultClusterConfig();
 const MAX_PENDING_REQUESTS = 1_000;
-/** Longer than any run, so the clock readings of successive processes never overlap. */
+/**
+ * How far a node's `clockOrigin` advances with each start. The step is longer than any run, so the clock
+ * readings of successive processes never overlap.
+ */
 const CLOCK_ORIGIN_STEP_MS = 2 ** 40;
 const CLUSTER = "sim";
 
 /** Path of the data directory on each host's disk. */
 export const DATA_PATH = "/data";
-/** The duration of any other disk call. */
+/** The duration of a disk call other than an fsync. */
 const CALL_MS = 0.01;
 /** The fraction of disk calls that a stall delays. */
 const STALL_RATIOS = { sync: 0.3, other: 0.02 };
@@ -74,7 +77,10 @@ export class Host {
   readonly id: NodeId;
   readonly disk: SimDisk;
   readonly diskFaults: DiskFaultInjector;
-  /** Undefined while the host is down, and in runs without the etcd workload. */
+  /**
+   * The node's service layer, which the etcd workload calls. Undefined while the host is down, and in runs
+   * without that workload.
+   */
   service: HostService | undefined;
   readonly #world: HostWorld;
   readonly #random: Random;
@@ -89,7 +95,10 @@ export class Host {
   /** Set if the host was healed during a graceful shutdown. It restarts as soon as the shutdown completes. */
   #isStartDue = false;
   #startCount = 0;
-  /** Flags in the node's unit file. */
+  /**
+   * Whether `--rejoin` and `--new-cluster` are passed on every start, as if left in the node's systemd unit
+   * file.
+   */
   readonly flags = { rejoin: false, newCluster: false };
   /** Supported feature levels, if a scenario has upgraded the node. */
   levels: readonly string[] | undefined;
@@ -394,7 +403,7 @@ export class Host {
     this.#process?.wake();
   }
 
-  /** Clears all faults and ensures that the node is running. */
+  /** Clears the host's disk, CPU and clock-rate faults and ensures that the node is running. */
   heal(): void {
     this.diskFaults.clear();
     this.msPerCommand = 0;
@@ -407,8 +416,9 @@ export class Host {
   }
 
   /**
-   * Takes the host down for the liveness phase. A pending registration may still restart it, so disk faults
-   * are cleared: unlike the real client, a simulated watcher never fails over from a stuck node.
+   * Takes the host down for the run's final liveness phase. A pending registration may still restart the
+   * node, so its disk faults are cleared too: unlike the real client, a simulated watcher never fails over
+   * from a stuck node.
    */
   takeDown(): void {
     this.kill();
@@ -483,7 +493,7 @@ export class Host {
     this.#world.traceHost(this.id, 8, () => `loses power while ${when}`);
   }
 
-  /** Throws from an event of its own, where the node cannot catch it. */
+  /** Throws a violation from a separate simulator event, where the node's code cannot catch it. */
   #report(violation: Violation): void {
     this.#world.queue.after(0, () => {
       throw violation;
@@ -491,8 +501,9 @@ export class Host {
   }
 
   /**
-   * Any error other than a storage failure or divergence is a bug. A running node's is checked before it exits,
-   * because a crash while it waits for its disk would hide the error.
+   * Throws a violation if a node's error is a bug: anything but a storage failure, a power cut or a justified
+   * divergence. A running node's error is checked before the node exits, because a crash while the node waits
+   * for its disk would hide the error.
    */
   #checkFailure(error: unknown): void {
     const { checker } = this.#world;
@@ -569,7 +580,10 @@ class DiskFaultInjector {
   failAfter = 0;
   /** Power is cut at the n-th operation from now; 0 for never. */
   cutAfter = 0;
-  /** While set, the directory cannot be changed, but open files still work. */
+  /**
+   * Whether the data directory belongs to another user. While it does, files cannot be created, renamed or
+   * removed, but open files still work.
+   */
   hasWrongOwner = false;
 
   /** How long every fsync takes; `Infinity` while the disk hangs. */
@@ -694,7 +708,10 @@ function replicaOptions(
   };
 }
 
-/** The checker and the mutants need the entries that recovery left on disk too. */
+/**
+ * Returns the recovered state with all its log entries, reading those that recovery left on disk. The checker
+ * and the mutants need the whole log.
+ */
 function loadAllEntries({ partlyLoaded, ...recovered }: Recovered, storage: DurableStorage): Recovered {
   if (partlyLoaded === undefined) return recovered;
   const read = runSync(storage.readEntries(recovered.base.index, partlyLoaded.log.loadedAfter));

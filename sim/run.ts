@@ -25,7 +25,7 @@ const LIVENESS_LIMIT_MS = 60_000;
 const LIVENESS_STEP_MS = 200;
 /** Time allowed for a library client's write once a majority is healthy. */
 const SERVICE_LIMIT_MS = 20_000;
-/** Lower ids belong to the callback clients. */
+/** The id of the first `LibraryClient`. Lower ids belong to the callback-based `SimClient`s. */
 const FIRST_LIBRARY_CLIENT = 101;
 const FIRST_COORDINATION_CLIENT = 151;
 const FIRST_ETCD_CLIENT = 201;
@@ -41,7 +41,10 @@ interface Application extends AsyncClient {
   start(): void;
   /** Ends the workload. The client keeps working until it has no `unmetGoal`. */
   stop(): void;
-  /** What it must still achieve after the faults have ended, such as "acquire the lock". */
+  /**
+   * What the client must still achieve after the faults have ended, such as "acquire the lock"; undefined if
+   * nothing is left.
+   */
   readonly unmetGoal: string | undefined;
 }
 
@@ -117,7 +120,11 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   return result;
 }
 
-/** A leak harms no client until a pool has filled up, which can take weeks. */
+/**
+ * Disconnects all clients, and throws unless every node's resource accounting then balances: nothing leaked
+ * and nothing was released twice. No other check would notice, because a leak harms no client until a pool
+ * has filled up, which can take weeks.
+ */
 async function checkAccounts(world: World, applications: readonly Application[]): Promise<void> {
   const findImbalances = () => world.hosts.flatMap((host) => host.findImbalances());
   for (let waitedMs = 0; waitedMs < LIVENESS_LIMIT_MS; waitedMs += LIVENESS_STEP_MS) {
@@ -201,7 +208,7 @@ export function catchFailure(world: World, phases: () => void): Failure | undefi
   }
 }
 
-/** Rethrows any error that is not a violation. */
+/** Converts a violation into the run's failure. Rethrows any other error. */
 function toFailure(error: unknown, world: World): Failure {
   if (!(error instanceof Violation)) throw error;
   return { invariant: error.invariant, detail: error.message, atMs: world.queue.nowMs };
@@ -253,8 +260,9 @@ export function livenessPhase(world: World, random: Random): void {
 }
 
 /**
- * Chooses the nodes to heal: either all members (a moved cluster needs them all), or an intact majority of
- * every configuration possibly in use, plus some damaged nodes that must rejoin through that majority.
+ * Chooses the core: the nodes that the liveness phase heals. These are either all members, which a cluster
+ * restarted from copied directories needs, or an intact majority of every configuration possibly in use, plus
+ * some damaged nodes that must rejoin through that majority.
  */
 function chooseCore(world: World, random: Random): NodeId[] {
   const configurations = world.activeConfigurations();
@@ -281,7 +289,7 @@ function chooseCore(world: World, random: Random): NodeId[] {
   return [...core, ...damaged].sort((a, b) => a - b);
 }
 
-/** Core nodes that are still members, since a pending change may have removed some. */
+/** The nodes of `core` that are still members, since a pending change may have removed some. */
 function membersAmong(world: World, core: readonly NodeId[]): NodeId[] {
   const [committed] = world.checker.activeConfigurations();
   return core.filter((node) => committed?.members.some(({ id }) => id === node));
@@ -311,7 +319,10 @@ function readAll(world: World): void {
   }
 }
 
-/** Every applied entry, and so every acknowledged write, must be in each core node's log or snapshot. */
+/**
+ * Throws unless every applied entry, and so every acknowledged write, is in the log or snapshot of each
+ * healed member in `core`.
+ */
 function checkDurability(world: World, core: readonly NodeId[]): void {
   for (const node of membersAmong(world, core)) {
     const view = world.host(node).view();

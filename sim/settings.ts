@@ -35,7 +35,10 @@ export interface FaultRates {
   /** A node starts with another directory for a while. */
   readonly otherDirectory: number;
   readonly moveCluster: number;
-  /** A one-time flag is left in the unit file. */
+  /**
+   * `--rejoin` or `--new-cluster`, meant for a single start, is left in a node's systemd unit file for a
+   * while.
+   */
   readonly flagLeft: number;
   /** A node of another cluster takes over a member's address. */
   readonly impostor: number;
@@ -72,7 +75,7 @@ export interface Settings {
   readonly thinkMs: number;
   /** Maximum concurrent operations per client. */
   readonly inFlight: number;
-  /** Duration of the safety phase. */
+  /** Duration of the safety phase: the first part of a random run, in which faults are injected. */
   readonly safetyMs: number;
   readonly network: NetworkConditions;
   readonly faults: FaultRates;
@@ -84,16 +87,25 @@ export interface Settings {
   readonly hasTls: boolean;
   /** How long nodes keep a connection after its last message. */
   readonly lingerMs: number;
-  /** Small windows and batches, so that runs reach the limits. */
+  /**
+   * The most entry data in one AppendEntries request, although a single entry may exceed it. Like the next
+   * two limits, it is often small, so that runs reach it.
+   */
   readonly maxAppendBytes: number;
   readonly maxInflightAppends: number;
   readonly maxBatchCommands: number;
-  /** How long each key of a long command takes. Nodes multiply it by 1 to 3, so their slices differ. */
+  /**
+   * How long each key of a long command, such as a range deletion, takes to apply. Each node multiplies this
+   * time by 1, 2 or 3, so that the nodes pause the command at different keys.
+   */
   readonly applyStepMs: number;
   readonly shortWrite: number;
-  /** How long an fsync takes. The longer, the more faults find one in flight. */
+  /** How long an fsync takes. The longer it takes, the more faults strike while an fsync is in flight. */
   readonly syncMs: number;
-  /** Small segments and frequent snapshots. */
+  /**
+   * The size at which the log rotates to a new segment. Random runs keep this and `snapshotAfterBytes` small,
+   * so that they have many segments and frequent snapshots.
+   */
   readonly segmentBytes: number;
   readonly snapshotAfterBytes: number;
   readonly snapshotChunkBytes: number;
@@ -150,12 +162,18 @@ export const NO_FAULTS: FaultRates = {
   wrongOwner: 0,
 };
 
-/** Leaves only the callback clients, for runs that would merely be slowed down by the others. */
+/**
+ * Settings that disable the promise-based clients and leave only the callback-based ones, for runs that the
+ * former would merely slow down.
+ */
 export const NO_ASYNC_CLIENTS = { etcdClients: 0, libraryClients: 0, coordinationClients: 0 } as const;
 
 export function generateSettings(seed: number, override: SettingsOverride = {}): Settings {
   const random = new Random(seed, "settings");
-  /** Skewed toward zero, because a run in which everything fails makes no progress. */
+  /**
+   * Returns a random rate from 0 to `max`. It is skewed toward zero, because a run in which everything fails
+   * makes no progress.
+   */
   const randomRate = (max: number) => random.chance(0.4) ? 0 : max * random.next() ** 3;
   const heartbeatMs = random.pick([50, 100, 200]);
   const coordinationClients = override.coordinationClients ??

@@ -32,7 +32,10 @@ export function runVariant(
   return runSeed(all);
 }
 
-/** The scenario that a seed runs, if any. Some seeds of a campaign without options are slow runs. */
+/**
+ * The scenario that a seed runs, or undefined for a random run. If the variant specifies nothing, some seeds
+ * run one of the `SLOW_RUNS` scenarios.
+ */
 export function selectScenario(variant: Variant, seed: number): Scenario | undefined {
   const { scenario, mutant, nodes, hasStorm } = variant;
   if ((scenario ?? mutant ?? nodes) !== undefined || hasStorm) return scenario;

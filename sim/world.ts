@@ -57,7 +57,10 @@ export interface WorldOptions {
   readonly onCreate?: ((world: World) => void) | undefined;
 }
 
-/** Far above the event rate of the busiest generated settings. */
+/**
+ * The limit on events per simulated second, above which a run counts as livelocked. It is far above the event
+ * rate of the busiest generated settings.
+ */
 const MAX_EVENTS_PER_SECOND = 200_000;
 
 const BALANCER = { host: "balancer", port: 1 };
@@ -411,7 +414,10 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     }
   }
 
-  /** Lets a campaign's summary show that its seeds reach follower reads on slow links, and under which faults. */
+  /**
+   * Counts a follower read that `leader` has answered on a slow network. The counts let a campaign's summary
+   * show that its seeds reach such reads, and under which faults.
+   */
   #countDistantRead(leader: NodeId): void {
     const view = this.host(leader).view();
     if (view === undefined) return;
@@ -437,7 +443,10 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     }
   }
 
-  /** Creates a process outside the cluster. */
+  /**
+   * Creates a process that is not a node of the cluster, such as a client's. `end` is its host id on the
+   * network, by default 0, which all clients share.
+   */
   process(
     name: string,
     { end = 0, connect = this.streams.connect, random = this.#processRandom } = {},
@@ -518,8 +527,9 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
   };
 
   /**
-   * An installation takes milliseconds, so scheduled power cuts almost never hit one. A run that has such
-   * cuts therefore also aims some at the disk operations of an installation.
+   * Called when a node starts a step of installing a snapshot, and sometimes cuts the power during one of the
+   * node's next disk operations. An installation takes milliseconds, so scheduled power cuts almost never hit
+   * one. Only runs that have `cutInOperation` faults get these extra cuts.
    */
   onInstallStep(node: NodeId): void {
     if (!this.#restarts || this.settings.faults.cutInOperation === 0) return;

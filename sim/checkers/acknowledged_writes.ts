@@ -13,7 +13,7 @@ export interface AcknowledgedWrite {
 }
 
 export class AcknowledgedWrites {
-  /** Ascending in both index and time. */
+  /** The writes that raised the highest acknowledged index, ascending in both index and time. */
   readonly #newest: AcknowledgedWrite[] = [];
 
   record(index: number, atMs: number): void {

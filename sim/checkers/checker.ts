@@ -38,23 +38,29 @@ interface NodeRecord extends DiskRecord {
   lost: readonly Entry[];
   /** Whether the disk's contents were replaced since the last start. */
   isDiskReplaced: boolean;
-  /** Set while the recovered state is not yet durable (`Recovered.needsPersist`). Updates the record once it is. */
+  /**
+   * Updates this record with the state that the node recovered at startup. Set while that state is not yet
+   * durable (`Recovered.needsPersist`), and called once it is.
+   */
   onFirstWrite?: (() => void) | undefined;
   snapshotIndex: number;
-  /** This field and the next four describe the current process. */
+  /**
+   * The node's role after its latest step. Like `roleTerm`, `configuration`, `commitIndex` and `lastApplied`,
+   * it describes only the node's current process.
+   */
   role: RaftView["role"];
   roleTerm: number;
   configuration: Configuration;
   commitIndex: number;
   lastApplied: number;
-  /** Tracked across restarts. */
+  /** The node's term after its latest step. A restart sets it to the recovered term, which may be lower. */
   currentTerm: number;
 }
 
 /** The first observed commit of an entry. */
 interface Committed {
   readonly term: number;
-  /** The currentTerm of the node that committed it. */
+  /** The currentTerm of the node that was first seen to commit the entry. */
   readonly inTerm: number;
 }
 
@@ -78,8 +84,9 @@ export class Checker {
   readonly times = new TimeChecker();
   readonly corruptedStates = new CorruptedStates();
   /**
-   * Ends the run by default. The playground continues instead, to show the consequences. Violations that leave
-   * nothing to continue with, such as a crash, are always thrown.
+   * Handles an invariant violation. The default handler throws it, which ends the run. The playground
+   * continues instead, to show the consequences. Some violations, such as a crash or a message that is sent
+   * before its fsync, bypass this handler and are always thrown.
    */
   onViolation = (violation: Violation): void => {
     throw violation;
@@ -126,7 +133,10 @@ export class Checker {
     this.#recordOf(node).isDiskReplaced = true;
   }
 
-  /** The snapshot was deleted. The disk is intact only if the log still covers the snapshot's entries. */
+  /**
+   * Records that a node's snapshot was deleted. The node's disk is then intact only if its log still covers
+   * the snapshot's entries.
+   */
   onSnapshotLost(node: NodeId): void {
     this.#recordOf(node).snapshotIndex = 0;
   }
@@ -257,7 +267,10 @@ export class Checker {
     this.guard(() => this.#votes.check(node, { ...hardState, currentTerm, votedFor }));
   }
 
-  /** `digest` is the state machine's digest after applying the entry. */
+  /**
+   * Called when a node has applied an entry, to check that every node applies the same entry with the same
+   * effect. `digest` is the state machine's digest after applying the entry.
+   */
   onApplied(node: NodeId, entry: Entry, result: WriteResult | undefined, digest: number): void {
     const known = this.#applied[entry.index - 1];
     if (known !== undefined) {
@@ -457,8 +470,8 @@ export class Checker {
   }
 
   /**
-   * Includes voters that have since lost the entry: their acknowledgement was valid, so the entry must
-   * survive.
+   * Counts the `voters` that have durably stored the entry with this index and term. Includes voters that
+   * have since lost the entry: their acknowledgement was valid, so the entry must survive.
    */
   #holders(voters: readonly NodeId[], index: number, term: number): number {
     return voters.filter((voter) => {
@@ -520,14 +533,18 @@ function checkRecovery(node: NodeId, record: DiskRecord, recovered: Recovered): 
 }
 
 /**
- * All votes cast, across restarts. A new incarnation may vote again, because rejoining must make its lost
- * votes harmless. If it does not, the Election Safety check fails.
+ * All votes cast, across restarts, for checking that a node votes only once per term. A new incarnation of a
+ * node may vote again, because rejoining must make the node's lost votes harmless. If rejoining fails to do
+ * so, the Election Safety check fails.
  */
 class SeenVotes {
-  /** Keyed by node and incarnation, then by term. */
+  /** The candidate that each vote went to, keyed by the voter's id and incarnation, then by term. */
   readonly #votes = new Map<string, Map<number, NodeId>>();
 
-  /** Throws if this incarnation already voted for a different node in this term. 0 means no vote. */
+  /**
+   * Records the vote in a node's hard state. Throws if the same incarnation already voted for a different
+   * node in that term. A `votedFor` of 0 means no vote.
+   */
   check(node: NodeId, { currentTerm, votedFor, incarnation = 0 }: HardState): void {
     if (votedFor === 0) return;
     const key = `${node}/${incarnation}`;

@@ -9,7 +9,7 @@ import type { Configuration, NodeId, RaftView } from "../../src/raft/mod.ts";
 import { Violation } from "./violation.ts";
 
 export class CommittedMembers {
-  /** In log order, starting with the initial configuration. */
+  /** The committed configurations in log order, starting with the initial one. */
   readonly #committed: Configuration[];
   /** Index of the entry that added each learner. */
   readonly #addedAt = new Map<NodeId, number>();

@@ -21,9 +21,12 @@ export interface DiskIntegrityWorld {
 
 /** Conditions for a damaged node to count as intact again. */
 interface RecoveryTarget {
-  /** The log index it must reach again. */
+  /** The index that the damaged node's log must reach again. */
   readonly lastIndex: number;
-  /** Until this time, a delayed notice of its data loss may still arrive. */
+  /**
+   * The simulated time until which the node stays damaged, because a delayed notice of its data loss may
+   * still arrive.
+   */
   readonly untilMs: number;
 }
 
@@ -80,8 +83,8 @@ export class DiskIntegrity {
   }
 
   /**
-   * Clears the mark on registration: the node joins as a new incarnation and counts toward no quorum until
-   * then.
+   * Stops counting a node as damaged. Called when the node is registered as a member: it joins as a new
+   * incarnation, and counts toward no quorum until it has joined.
    */
   markIntact(node: NodeId): void {
     this.#damaged.delete(node);

@@ -14,7 +14,7 @@ export interface DiskRecord {
   readonly isBlank: boolean;
   /** All entries from index 1, including those compacted into a snapshot. */
   readonly durable: readonly Entry[];
-  /** The newest durable snapshot. */
+  /** The last index that the newest durable snapshot covers; 0 if there is no snapshot. */
   readonly snapshotIndex: number;
 }
 

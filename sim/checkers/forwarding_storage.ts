@@ -15,7 +15,9 @@ import type {
 } from "../../src/storage/mod.ts";
 
 /**
- * A class because V8 puts object literals with getters in slow dictionary mode, and these getters are hot.
+ * A `DurableStorage` that forwards every call to another one, so that a subclass can override selected calls.
+ * It is a class because V8 puts object literals with getters in slow dictionary mode, and these getters are
+ * hot.
  */
 export class ForwardingStorage implements DurableStorage {
   readonly #storage: DurableStorage;

@@ -20,7 +20,7 @@ import { ForwardingStorage } from "./forwarding_storage.ts";
 export type InstallStep = "VerifyingSnapshot" | "PublishingSnapshot" | "CompactingLog";
 
 export class InstrumentedStorage extends ForwardingStorage {
-  /** The step in progress, if any. */
+  /** The step of a snapshot installation that is in progress, if any. */
   installStep: InstallStep | undefined;
   onInstallStep = () => {};
   readonly #node: NodeId;

@@ -14,7 +14,7 @@ type Claim = Pick<Lease, "id" | "isAlive"> | LockClaim;
 
 export class LeaseChecker {
   readonly #model: StoreModel;
-  /** With the id of each claim's client. */
+  /** The leases and locks that clients have obtained, each with the id of its client. */
   readonly #claims = new Map<Claim, number>();
   /** The locks that have fenced a write, by the value that was written, in hex. */
   readonly #fences = new Map<string, LockClaim>();
@@ -23,13 +23,19 @@ export class LeaseChecker {
     this.#model = model;
   }
 
-  /** Checks a claim now and for the rest of the run, so also during and after its release. */
+  /**
+   * Registers a lease or lock that a client has obtained. From now until the run ends, including during and
+   * after its release, the committed state must back it whenever the client believes that it holds it.
+   */
   add(client: number, claim: Claim): void {
     this.#claims.set(claim, client);
     this.check();
   }
 
-  /** Called after each log entry. */
+  /**
+   * Throws if a client believes that it holds a lease or lock that the committed state does not give it.
+   * Called after each log entry.
+   */
   check(): void {
     for (const [claim, client] of this.#claims) {
       if ("isHeld" in claim) {
@@ -43,14 +49,20 @@ export class LeaseChecker {
     }
   }
 
-  /** Returns a value that must reach the store only while `lock` is held, however it is sent. */
+  /**
+   * Returns a value for a write that is fenced by `lock`. `checkWrites` fails if that value reaches the store
+   * while the lock is not held, however the write is sent.
+   */
   createFencedValue(lock: LockClaim): string {
     const value = `led with ${lock.fencingToken}`;
     this.#fences.set(new TextEncoder().encode(value).toHex(), lock);
     return value;
   }
 
-  /** Called with the changes of each log entry. */
+  /**
+   * Throws if a value from `createFencedValue` was written while its lock was not held. Called with the
+   * changes of each log entry.
+   */
   checkWrites(changes: readonly ModelChange[]): void {
     for (const { value } of changes) {
       const lock = this.#fences.get(value);
@@ -58,14 +70,18 @@ export class LeaseChecker {
     }
   }
 
-  /** Whether a plain key has this value, and is attached to a lease. */
+  /** Whether `key` has this value in the default database, and is attached to a lease. */
   isRegistered(key: string, value: string): boolean {
     const encoder = new TextEncoder();
     const entry = this.#model.get("", encoder.encode(key).toHex());
     return entry?.value === encoder.encode(value).toHex() && entry.lease > 0;
   }
 
-  /** The queue is ordered by version, so this implies a single holder and increasing fencing tokens. */
+  /**
+   * Throws unless the lock with this fencing token is first in the model's queue for its name. The queue is
+   * ordered by version, so this check implies a single holder and increasing fencing tokens. `event` starts
+   * the violation's message.
+   */
   #checkHolder(event: string, { name, fencingToken }: LockClaim): void {
     const first = this.#model.entries.find(({ database, key }) =>
       database === LOCK_DATABASE && decodeLockKey(Uint8Array.fromHex(key)).name === name

@@ -18,11 +18,11 @@ interface Version {
 }
 
 export class ReadChecker {
-  /** By key, the oldest first. */
+  /** The versions of each key (in hex), oldest first. */
   readonly #versions = new Map<string, Version[]>();
   readonly acknowledged = new AcknowledgedWrites();
 
-  /** Must be called in log order. */
+  /** Records the put or delete that took effect at `index`. Must be called in log order. */
   recordWrite(index: number, command: Command): void {
     const key = command.key.toHex();
     const version = { index, value: command.kind === "put" ? command.value : undefined };

@@ -9,19 +9,29 @@ import { Violation } from "./violation.ts";
 
 /** Tracks the peer requests that still need a response. */
 export class ResponseChecker {
-  /** Per exchange, whether all its requests carried entries. A heartbeat never waits behind a backlog. */
+  /**
+   * The requests that await a response, keyed by peer and request type (`exchangeOf`). The value is true if
+   * all those requests carried entries. Only then may the response wait while the follower applies its
+   * backlog; a heartbeat's response never does.
+   */
   readonly #pending = new Map<number, boolean>();
   /**
-   * Whether entries are queued for the disk behind a backlog (`src/replica/backlog.ts`), delaying their
-   * response.
+   * Whether the node is a follower that may be applying its backlog of committed entries before it writes new
+   * entries to disk (`src/replica/backlog.ts`). That delays its response to the new entries.
    */
   isApplyingFirst = false;
-  /** Whether a disk task is in progress. That may delay any response except to a heartbeat. */
+  /** Whether a disk task is in progress, which may delay the response to any request except a heartbeat. */
   isDiskBusy = false;
-  /** If not, even a heartbeat must wait. */
+  /**
+   * Whether the node's hard state is durable. If it is not, even the response to a heartbeat may wait for the
+   * disk.
+   */
   isHardStateDurable = true;
 
-  /** Called when the disk is full: the node cannot persist anything, so it must not respond. */
+  /**
+   * Forgets all pending requests. Called when the disk is full, because a node that cannot persist anything
+   * must not respond, and when a node starts to rejoin.
+   */
   clear(): void {
     this.#pending.clear();
   }

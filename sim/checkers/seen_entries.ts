@@ -9,7 +9,7 @@ import type { NodeId } from "../../src/raft/mod.ts";
 import { Violation } from "./violation.ts";
 
 export class SeenEntries {
-  /** By term, then by index: the entry, and the term of the one before it. */
+  /** Every entry seen so far, with the term of its predecessor, keyed by term and then by index. */
   readonly #terms = new Map<number, Map<number, { readonly entry: Entry; readonly prevTerm: number }>>();
 
   /** Throws if `log[offset]` conflicts with another node's entry. */

@@ -52,16 +52,22 @@ export class StoreChecker {
   readonly #model = new StoreModel();
   readonly leases: LeaseChecker = new LeaseChecker(this.#model);
   readonly fencedWrites: StoreModel["fencedWrites"] = this.#model.fencedWrites;
-  /** By index. */
+  /** The model's state after each entry, by log index. */
   readonly #states: ModelState[] = [INITIAL_STATE];
   #time = { timeMs: 0, elapsedMs: 0 };
   #acknowledgedUpTo = 0;
-  /** Undefined before the first configuration entry, which follows the entry with the first leader's quota. */
+  /**
+   * The members in the latest applied configuration entry. Undefined before the first such entry, which comes
+   * after the entry that records the first leader's storage quota.
+   */
   #members: readonly Member[] | undefined;
-  /** By node. */
+  /** Each node's storage quota, as recorded in the log, by node id. */
   readonly #quotaBytes = new Map<number, number>();
 
-  /** A request that starts now must observe all entries up to this index. */
+  /**
+   * The highest log index whose effect a client has seen in a checked response. A request that starts now
+   * must observe all entries up to this index.
+   */
   get acknowledgedUpTo(): number {
     return this.#acknowledgedUpTo;
   }
@@ -222,7 +228,10 @@ export class WatchChecker {
     }
   }
 
-  /** Returns false if the watch has ended because the node has compacted the next changes. */
+  /**
+   * Checks a watch event against the model. Returns false if the watch has ended because the node has
+   * compacted the next changes.
+   */
   onEvent({ version, changes, more, compactedVersion }: WatchEvents): boolean {
     const expected = this.#store.nextChange(this.progressVersion, this.#isWatched);
     if (compactedVersion > 0) {
@@ -316,7 +325,10 @@ export function decodeOutcome(result: Uint8Array, isOfLock = false): Outcome {
   return isOfLock ? { lock: LOCK_RESULT.read(reader).outcome } : { done: deletedCount };
 }
 
-/** The remaining TTL depends on the node's latest timestamp, so it is not compared. */
+/**
+ * Removes the remaining TTL from a serialized entry. That field depends on the node's latest timestamp, so it
+ * is not compared.
+ */
 function withoutTtl(serialized: string): string {
   return serialized.split(",").toSpliced(5, 1).join(",");
 }

@@ -44,10 +44,15 @@ export type Outcome = { done: number } | { failed: number[] } | { rejected: stri
 };
 
 export class StoreModel {
-  /** Sorted by key. Copy-on-write, so a retained array is a point-in-time view. */
+  /**
+   * The entries of all databases, sorted by key. Copy-on-write, so a retained array is a point-in-time view.
+   */
   entries: readonly ModelEntry[] = [];
   readonly leases = new Map<number, { ttlMs: number; deadlineMs: number }>();
-  /** How many fences have passed and failed, to show that a run has exercised both. */
+  /**
+   * How many of the lock fences on writes have passed and failed, to show that a run has exercised both
+   * cases.
+   */
   readonly fencedWrites = { accepted: 0, rejected: 0 };
   #changes: ModelChange[] = [];
   #now: EntryContext = { index: 0, timeMs: 0, elapsedMs: 0 };
@@ -215,7 +220,7 @@ export class StoreModel {
     return this.entries.find((entry) => entry.database === database && entry.key === key);
   }
 
-  /** Setting an already expired entry deletes the key. */
+  /** Stores an entry and records the change. If the entry has already expired, deletes its key instead. */
   #set(entry: ModelEntry): undefined {
     const isSame = ({ database, key }: ModelEntry) => database === entry.database && key === entry.key;
     if (entry.expiresAtMs > 0 && entry.expiresAtMs <= this.#now.timeMs) {

@@ -106,7 +106,7 @@ async function simulate(args: SimArguments, [extra]: readonly string[], io: CliI
   return tally.failed.length > 0 ? EXIT_FAILED : 0;
 }
 
-/** Returns the first failing result. */
+/** Runs the seeds one after another in this process, and returns the first failing result, if any. */
 async function runAll(
   { firstSeed, seeds, mutant }: SimOptions,
   run: Runner,
@@ -125,7 +125,10 @@ async function runAll(
   return traced;
 }
 
-/** Reruns the lowest failing seed in this process to get its full result. */
+/**
+ * Runs the seeds in child processes. Then reruns the lowest failing seed, if any, in this process and returns
+ * its full result.
+ */
 async function runAllParallel(
   options: SimOptions,
   run: Runner,
@@ -197,7 +200,10 @@ async function reportFailures(
     (others.length === 0 ? "" : `\nOther failures:\n${failedList(others, replay)}`);
 }
 
-/** Runs from source, because a built executable may contain other code, on which the seed is another run. */
+/**
+ * Returns a hint with the command that opens this run in the playground. The command runs from source,
+ * because a built executable may contain different code, on which the same seed produces a different run.
+ */
 function playgroundHint(options: SimOptions, seed: number): string {
   return `To step through it: ${
     replayCommand("start playground", options, seed).replace("--nodes", "--size")
@@ -412,7 +418,10 @@ class InterruptListener implements Disposable {
 
 const YIELD_INTERVAL_MS = 100;
 
-/** Returns a function to await between runs, which are synchronous and must yield for signals to be handled. */
+/**
+ * Returns a function to await between runs, which yields to the event loop at most once per
+ * `YIELD_INTERVAL_MS`. Runs never yield by themselves, so signals would otherwise not be handled.
+ */
 function createYielder(): () => Promise<void> {
   let dueMs = performance.now() + YIELD_INTERVAL_MS;
   return async () => {

@@ -49,7 +49,10 @@ export interface SimOptions extends Variant {
   readonly printEach: boolean;
 }
 
-/** `drawSeed` supplies the first seed if `--seed` is absent. */
+/**
+ * Validates the arguments of `deno task sim` and applies the defaults. `drawSeed` supplies a random first
+ * seed if one is needed.
+ */
 export async function parseSimOptions(args: SimArguments, drawSeed: () => number): Promise<SimOptions> {
   const bug = args.bug;
   const name = args.scenario;

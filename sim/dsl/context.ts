@@ -30,12 +30,18 @@ import {
 import { SlowSteps } from "./slow_steps.ts";
 import { StoreSteps } from "./store_steps.ts";
 
-/** Longer than any scenario, so true time cannot catch up with the offset. */
+/**
+ * The least amount by which `wallClocks.set` skews a clock. It is longer than any scenario, so true time
+ * cannot catch up with the offset.
+ */
 const MIN_CLOCK_OFFSET_MS = 120_000;
 
 /** Timeout for `elect`, `until` and client operations. */
 const TIMEOUT_MS = 20_000;
-/** Not exactly zero, because the rate must be invertible. */
+/**
+ * The rate of a clock that has stopped. It is not exactly zero, because converting local time to true time
+ * divides by the rate.
+ */
 const STOPPED_CLOCK_RATE = 1e-6;
 
 /** The node a client tries first. */
@@ -50,7 +56,7 @@ export class ScenarioContext {
   readonly directories: DirectorySteps;
   /** Transactions, leases and watches. */
   readonly store: StoreSteps;
-  /** Lasting slowness, and what must work despite it. */
+  /** Steps that make disks, links and hosts slow, and that check that requests still succeed in time. */
   readonly slow: SlowSteps;
   readonly clients: ClientSteps;
   readonly wallClocks: WallClockSteps;
@@ -80,7 +86,10 @@ export class ScenarioContext {
     world.streams.interceptor = this.#interceptor.watch;
   }
 
-  /** Needs the setting `etcdClients`. */
+  /**
+   * A running node's service layer, which handles etcd requests. Needs the setting `etcdClients` to be above
+   * 0.
+   */
   service(node: NodeId): HostService {
     return this.#world.host(node).service!;
   }
@@ -213,7 +222,10 @@ export class ScenarioContext {
     this.#world.apply({ kind: "diskFull", node, isFull: false });
   }
 
-  /** Flips a bit in the log and kills the process. `at` is a fraction of the log's length, from 0 to 1. */
+  /**
+   * Flips a bit in the newest log segment and kills the process. `at` is a fraction of that segment's durable
+   * length, from 0 to 1.
+   */
   corrupt(node: NodeId, at: number): void {
     this.#world.flipBit(node, { kind: "log", offsetOf: (durableBytes) => Math.floor(durableBytes * at) });
   }
@@ -344,7 +356,11 @@ export class ScenarioContext {
     return this.requests.put(key, value, at);
   }
 
-  /** Gets several writes into a leader's log as one batch. It limits the number of uncommitted batches. */
+  /**
+   * Gets several puts into the log of the leader `at` as one batch, by pausing the leader while they arrive.
+   * Separate puts might not all be appended, because a leader limits the number of uncommitted batches.
+   * Advances time by 3 ms.
+   */
   appendPuts(key: string, values: readonly string[], { at }: Required<RequestTarget>): void {
     this.#host(at).pause(2);
     for (const value of values) this.startPut(key, value, { at });
@@ -373,7 +389,10 @@ export class ScenarioContext {
     return this.#world.nodes;
   }
 
-  /** The node that a majority follows in one term, itself included, or 0. */
+  /**
+   * The leader that a majority of the voters, counting the leader itself, follows in its term; 0 if there is
+   * none.
+   */
   get leader(): NodeId {
     const leader = this.#world.leader();
     if (leader === 0) return 0;
@@ -492,7 +511,7 @@ export class ScenarioContext {
 interface BurstResult {
   /** Total number of requests the node read. */
   readonly readCount: number;
-  /** The most requests it read in one event loop iteration. */
+  /** The most requests that the node read in one event loop iteration. */
   readonly maxPerIteration: number;
 }
 

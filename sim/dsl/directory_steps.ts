@@ -46,7 +46,10 @@ export class DirectorySteps {
     };
   }
 
-  /** Stops a node and zeroes the end of its log, from somewhere before its checkpoint. */
+  /**
+   * Stops a node and overwrites the end of its log with zeros, starting before the position that the node has
+   * recorded as durable.
+   */
   zeroLogEnd(node: NodeId): void {
     this.#world.force({ kind: "fileLoss", node, files: "zeroedEnd" });
   }
@@ -57,7 +60,8 @@ export class DirectorySteps {
   }
 
   /**
-   * Stops a node and restores its backup: in place, as new files, or as a disk image, which leaves no trace.
+   * Stops a node and restores the backup made by `backUp`. `"files"` overwrites the files in place,
+   * `"copies"` creates new files, and `"image"` restores a disk image, which the node cannot detect locally.
    */
   restore(node: NodeId, as: "files" | "copies" | "image"): void {
     this.#world.force({ kind: "restore", node, as });
@@ -68,7 +72,10 @@ export class DirectorySteps {
     this.#world.force({ kind: "otherDirectory", node });
   }
 
-  /** Stops all nodes and replaces their directories with copies. */
+  /**
+   * Stops all nodes and replaces their directories with copies, as in a migration to new hosts. Unless
+   * `isClean` is set, the nodes are stopped by a power cut.
+   */
   moveAll({ isClean }: { readonly isClean: boolean }): void {
     this.#world.force({ kind: "moveCluster", isClean });
   }
@@ -101,7 +108,10 @@ export class DirectorySteps {
     };
   }
 
-  /** Leaves a flag in the node's unit file, so it applies to every start. */
+  /**
+   * Makes every later start of the node use `--rejoin` or `--new-cluster`, as if an operator had left that
+   * one-time flag in a systemd unit file.
+   */
   leaveFlag(node: NodeId, flag: "rejoin" | "newCluster"): void {
     this.#world.force({ kind: "flagLeft", node, flag, isLeft: true });
   }

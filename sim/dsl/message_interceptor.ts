@@ -17,7 +17,10 @@ export interface InterceptedMessage {
   readonly send: (replacement?: PeerMessage) => void;
 }
 
-/** Decodes peer traffic and forwards each message, unless it is Raft's and `intercept` returns true. */
+/**
+ * Returns a network interceptor that decodes peer traffic and passes each Raft message to `intercept`. If
+ * `intercept` returns true, it has taken over the message. All other messages are forwarded.
+ */
 export function interceptMessages(intercept: (intercepted: InterceptedMessage) => boolean): WriteInterceptor {
   return (from, to, bytes, send) => {
     if (from === 0 || to === 0) return send(bytes); // client traffic
@@ -57,14 +60,17 @@ export class MessageInterceptor {
   readonly #rules: ((intercepted: InterceptedMessage) => boolean)[] = [];
   readonly #held: InterceptedMessage[][] = [];
 
-  /** Decodes traffic only while there are rules. */
+  /**
+   * The interceptor to install on the network, which applies the rules to peer messages. It decodes traffic
+   * only while there are rules.
+   */
   readonly watch: WriteInterceptor = (from, to, bytes, send) => {
     if (this.#rules.length === 0) send(bytes);
     else this.#decode(from, to, bytes, send);
   };
   readonly #decode = interceptMessages((intercepted) => this.#intercept(intercepted));
 
-  /** Returns whether a rule matched. Newer rules take precedence. */
+  /** Applies the rules to a message, newest first, until one matches. Returns whether one did. */
   #intercept(intercepted: InterceptedMessage): boolean {
     for (let i = this.#rules.length - 1; i >= 0; i--) {
       if (this.#rules[i]?.(intercepted) !== true) continue;

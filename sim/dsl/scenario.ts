@@ -46,15 +46,15 @@ export interface ScenarioOptions {
   readonly nodes: number;
   /** One-line statement of the property under test. */
   readonly description: string;
-  /** The paper section or bug report it comes from. */
+  /** The paper section or bug report that the scenario comes from. */
   readonly source: string;
   /** Overrides for {@linkcode SETTINGS}. */
   readonly settings?: Partial<Settings>;
   /** Selects trace lines that the report must include. */
   readonly highlights?: (line: TraceLine) => boolean;
   /**
-   * An invariant that no implementation could uphold here. The scenario fails unless the checker detects the
-   * violation.
+   * An invariant that the scenario is expected to violate, because no implementation could uphold it under
+   * the scenario's faults. The scenario fails unless the checker detects the violation.
    */
   readonly violates?: InvariantName;
 }

@@ -81,7 +81,10 @@ export class SlowSteps {
     );
   }
 
-  /** Ends the writes and pauses. Disks and links are healed with the cluster. */
+  /**
+   * Ends the writes of `startWrites` and the pauses of `cpu`. Disks and links stay slow until the cluster is
+   * healed.
+   */
   stop(): void {
     this.#isStopped = true;
   }
@@ -132,7 +135,11 @@ export class SlowSteps {
     }
   }
 
-  /** Never retries an unanswered request, and leaves `node` only if it needs the leader. Either would hide a hang. */
+  /**
+   * Returns a probe that is done once `single` has succeeded, and that resends the request after each
+   * rejection. The probe never resends an unanswered request, and follows a redirect away from `node` only if
+   * the request needs the leader. Doing otherwise would hide a hang.
+   */
   #probe(name: string, node: NodeId, single: SingleRequest): Probe {
     const needsLeader = !("mode" in single.request) || single.request.mode === "leader";
     return {

@@ -89,7 +89,9 @@ export class StoreSteps {
     return index;
   }
 
-  /** Submits a command without advancing time. The result tells whether it has got a response. */
+  /**
+   * Submits a command without advancing time. Returns a function that reports whether the call has finished.
+   */
   start<Name extends keyof StoreCommands>(
     description: string,
     name: Name,
@@ -107,7 +109,10 @@ export class StoreSteps {
     return this.#world.host(node).replica?.store.slicer.isPaused === true;
   }
 
-  /** Sends a request without advancing time. Its responses are added to the result. */
+  /**
+   * Sends a request without advancing time. Returns an array to which the responses are appended as they
+   * arrive.
+   */
   send(request: ClientRequest, { at }: { readonly at: NodeId }): ClientResponse[] {
     const responses: ClientResponse[] = [];
     this.#world.send(0, at, request, (response) => void (response !== "refused" && responses.push(response)));

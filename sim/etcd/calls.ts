@@ -11,11 +11,17 @@ import type { EtcdService, RequestOp, TxnRequest } from "../../src/service/mod.t
 import type { HistoryModel } from "./model.ts";
 
 const encoder = new TextEncoder();
-/** Sorted. The undo log must keep keys apart that differ only in trailing zero bytes. */
+/**
+ * The keys of the etcd workload, sorted. Some differ only in trailing zero bytes, to test that the store's
+ * undo log keeps such keys apart.
+ */
 export const KEYS = ["a", "a\0", "a\0\0", "a\x01", "b", "c"].map((key) => encoder.encode(key));
 const UNBOUNDED = Uint8Array.of(0);
 export const ALL_KEYS = { key: UNBOUNDED, rangeEnd: UNBOUNDED };
-/** Shared by all clients, so that they race to grant and revoke them. */
+/**
+ * The lease ids of the etcd workload. All clients share them, so that the clients race to grant and revoke
+ * the same leases.
+ */
 const LEASES = [1n, -5n, 2n ** 62n];
 const MAX_DEPTH = 2;
 
@@ -24,13 +30,16 @@ export type Etcd = EtcdService<HistoryEntry>;
 export interface Call {
   readonly name: keyof Etcd | keyof HistoryClient;
   readonly kind: "write" | "read" | "staleRead";
-  /** For reports. */
+  /** The call's arguments, for display in traces and reports. */
   readonly request: unknown;
   readonly run: (client: Etcd) => Promise<unknown>;
   readonly evaluate: (model: HistoryModel) => unknown;
 }
 
-/** Resolves to the response or, like the model, to the reason for a rejection. */
+/**
+ * Runs a call on the real service. Resolves to the response or, if the request is rejected, to the reason,
+ * which is also what the model returns.
+ */
 export function runCall(call: Call, client: Etcd): Promise<unknown> {
   return call.run(client).catch((error) =>
     error instanceof RejectedError ? error.reason : Promise.reject(error)
@@ -42,7 +51,10 @@ export function rangeCall(request: RangeRequest): Call {
   return createCall("range", kind, request, (target) => target.range(request));
 }
 
-/** For the methods in which the client and the model agree. */
+/**
+ * Creates a call that uses `invoke` on both the real service and the model. Suits the methods that have the
+ * same signature in both.
+ */
 function createCall(
   name: Call["name"],
   kind: Call["kind"],
@@ -53,7 +65,11 @@ function createCall(
 }
 
 export class CallGenerator {
-  /** Reads in transactions place holds, which keep compaction ten seconds away from readers and watchers. */
+  /**
+   * Whether generated transactions may read ranges and ask for previous values. Such reads place ten-second
+   * holds on the history, which keep compaction from catching up with readers and watchers, so some runs turn
+   * the reads off.
+   */
   readsInTransactions = true;
   readonly #random: Random;
   readonly #model: HistoryModel;
@@ -145,7 +161,10 @@ export class CallGenerator {
     return { compare, success: this.#branch(keys, depth), failure: this.#branch(keys, depth) };
   }
 
-  /** Divides the keys among the operations, because etcd rejects a branch that writes one twice. */
+  /**
+   * Generates the operations of one branch of a transaction. Divides `keys` among the operations, because
+   * etcd rejects a branch that writes a key twice.
+   */
   #branch(keys: readonly Uint8Array[], depth: number): RequestOp[] {
     const operations: RequestOp[] = [];
     for (const rest = [...keys]; rest.length > 0 && this.#random.chance(0.8);) {
@@ -195,7 +214,7 @@ export class CallGenerator {
     }]);
   }
 
-  /** From just below the compaction point to just above the current revision. */
+  /** Returns a random revision, from just below the compacted revision to just above the current one. */
   #revision(): number {
     return Math.max(
       1,

@@ -13,9 +13,12 @@ import { Violation } from "../checkers/violation.ts";
 import type { Call } from "./calls.ts";
 import { HistoryModel } from "./model.ts";
 
-/** For this long, compaction must spare what a transaction's response needs. */
+/** How long after a transaction compaction must spare the history that the transaction's response needs. */
 const HOLD_MS = 10_000;
-/** A hold, and deadlines that are rounded to seconds. */
+/**
+ * The longest that automatic compaction may be overdue. It allows for a transaction's hold on the history
+ * (`HOLD_MS`), and for deadlines that are rounded to seconds.
+ */
 const MAX_COMPACTION_DELAY_MS = HOLD_MS + 2_000;
 
 export interface RevisionBatch {
@@ -32,7 +35,10 @@ export interface Invocation {
   readonly call: Call;
   /** The newest state that any client had observed when the call started. */
   readonly observed: HistoryModel;
-  /** The last write that the same node had acknowledged by then, which even a serializable read must see. */
+  /**
+   * The log index of the last write that the serving node had acknowledged when the call started. Even a
+   * serializable read must see that write.
+   */
   readonly acknowledgedIndex: number;
   applied?: { readonly index: number; readonly expected: unknown };
   /** Whether the client reported that the call had no effect. */
@@ -45,9 +51,15 @@ export class EtcdChecker {
   readonly coverage = new Set<string>();
   /** Runs without this workload skip the checks. Must be set before the first entry is applied. */
   isEnabled = false;
-  /** By log index. `dueRevision` is how far automatic compaction could go. */
+  /**
+   * The model's state after each entry, by log index. `dueRevision` is the revision up to which automatic
+   * compaction was then allowed.
+   */
   readonly #states = [{ view: this.model.view(), dueRevision: 0 }];
-  /** The last write of each session. A session ends when a call fails, so no other can be in flight. */
+  /**
+   * The last write of each session, by session id in hex. A session ends when a call fails, so no earlier
+   * write of a live session can be in flight.
+   */
   readonly #writes = new Map<string, Invocation>();
   #observedIndex = 0;
   #previous = { term: 0, timeMs: 0 };
@@ -90,7 +102,11 @@ export class EtcdChecker {
     this.#states[index] = { view: model.view(), dueRevision };
   }
 
-  /** The store chooses when to compact automatically, but must be neither early nor much too late. */
+  /**
+   * Checks the store's compacted revision, `actual`, and copies it into the model. The store chooses when to
+   * compact automatically, but must neither pass `compactable` nor be more than `MAX_COMPACTION_DELAY_MS`
+   * late.
+   */
   #followCompaction(actual: number, compactable: number): void {
     const { compactedRevision, now } = this.model;
     const start = this.#states.findLastIndex(({ view }) =>

@@ -29,7 +29,10 @@ import { WatchStream } from "./watch_stream.ts";
 import { ETCD_DATABASE, isSingleKey } from "../../packraft/mod.ts";
 
 const RETRY_DELAY_MS = 200;
-/** Upper bounds on the time between a stream's requests, and between decisions to close the library's watch. */
+/**
+ * Upper bound on the pause between two requests on a watch stream. `MAX_CLOSE_INTERVAL_MS` bounds the time
+ * between decisions on whether to close the client library's watch.
+ */
 const MAX_REQUEST_INTERVAL_MS = 1_000;
 const MAX_CLOSE_INTERVAL_MS = 6_000;
 const PROGRESS_CHECK_MS = 400;
@@ -92,7 +95,10 @@ export class EtcdClient {
     );
   }
 
-  /** Runs `task` again with a new session whenever it ends or a fault interrupts it. */
+  /**
+   * Runs `task` with a new session, and again whenever the task ends or a fault interrupts it, until the
+   * client is done.
+   */
   async #repeat(task: (session: Session) => Promise<void>): Promise<void> {
     while (!this.#isDone) {
       await pause(this.platform, RETRY_DELAY_MS);
@@ -131,7 +137,10 @@ export class EtcdClient {
     };
   }
 
-  /** Gives up on a node that is dead, paused or cut off. */
+  /**
+   * Runs `task` on the session's node. Rejects with `OutcomeUnknownError` if there is no result in time, as
+   * when the node is dead, paused or cut off.
+   */
   #send<Result>({ service }: Session, task: () => Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       const giveUp = () => reject(new OutcomeUnknownError("no response"));

@@ -1,5 +1,6 @@
 /**
- * The service of a simulated node. Clients call it directly, where a real node has its HTTP server.
+ * The service layer (`src/service`) of a simulated node. Simulated clients call it directly, whereas a real
+ * node exposes it through its HTTP server.
  *
  * @module
  */
@@ -15,7 +16,7 @@ export class HostService {
   readonly reader: ReplicaReader;
   readonly events = new EventCache<RevisionEvent & { length: number }>(() => this.platform.now());
   readonly hooks: MutantHooks;
-  /** The log index of the last write that it acknowledged. */
+  /** The log index of the last write that this service acknowledged. */
   acknowledgedIndex = 0;
 
   constructor(node: RequestDispatcher, process: Process, hooks: MutantHooks) {
@@ -47,7 +48,10 @@ export class HostService {
     });
   }
 
-  /** Never settles if the process dies first. */
+  /**
+   * Runs `task` in the node's process and returns its result. The promise never settles if the process dies
+   * first.
+   */
   call<Result>(task: () => Promise<Result>): Promise<Result> {
     return new Promise((resolve) => this.#run(() => resolve(Promise.try(task))));
   }

@@ -40,18 +40,24 @@ export class HistoryModel {
   compactedRevision = 0;
   retention = DEFAULT_RETENTION;
   now = { index: 0, elapsedMs: 0 };
-  /** The oldest revision that a transaction has read since `advanceTime`. */
+  /**
+   * The oldest revision that the current entry's transaction has explicitly read, and that compaction must
+   * therefore spare; `Infinity` if there is none. `advanceTime` resets it.
+   */
   heldRevision = Infinity;
-  /** In the order of their grants. Copy-on-write. */
+  /** The live leases, in the order in which they were granted. Copy-on-write. */
   leases: readonly {
     readonly id: bigint;
     readonly ttlSeconds: number;
     readonly renewedMs: number;
     readonly deadlineMs: number;
   }[] = [];
-  /** Append-only, and shared with views. Revision 1 is the empty database. */
+  /**
+   * The contents and events of every revision, indexed by revision. Append-only, and shared with the copies
+   * that `view` returns. Revision 1 is the empty database.
+   */
   #revisions: Revision[] = [0, 1].map(() => ({ entries: [], events: [], elapsedMs: 0 }));
-  /** Sorted by key. Copy-on-write. */
+  /** The current entries, sorted by key. Copy-on-write. */
   #entries: readonly HistoryEntry[] = [];
   #uncommitted: RevisionEvent[] = [];
 
@@ -73,7 +79,11 @@ export class HistoryModel {
     return revision > 1 ? revision : 0;
   }
 
-  /** Precedes `advanceTime` for the first entry of a term. */
+  /**
+   * Extends the leases' deadlines by the grace period that follows a leader change. `outageMs` is wall-clock
+   * time that passed without counting as elapsed time. Call this before `advanceTime` for the first entry of
+   * a term.
+   */
   startTerm(elapsedMs: number, outageMs: number): void {
     this.leases = this.leases.map((lease) => {
       const ttlMs = lease.ttlSeconds * 1_000;
@@ -90,7 +100,10 @@ export class HistoryModel {
     }
   }
 
-  /** Sorts only by key. */
+  /**
+   * Evaluates a range request, or returns the reason for rejecting it. The model supports sorting only by
+   * key.
+   */
   range(request: RangeRequest): RangeResponse | HistoryReason {
     return this.#checkRead(request) ?? this.#read(request);
   }
@@ -157,7 +170,10 @@ export class HistoryModel {
     return this.leases.find((lease) => lease.id === id);
   }
 
-  /** Revision 0 includes the changes of the running transaction. */
+  /**
+   * Returns the entries in `span` as of `revision`. Revision 0 means the current state, including the changes
+   * of the running transaction.
+   */
   #select(span: KeySpan, revision = 0): HistoryEntry[] {
     const entries = revision === 0 ? this.#entries : this.#revisions[revision]?.entries ?? [];
     return entries.filter(({ key }) => contains(span, key));
@@ -173,7 +189,10 @@ export class HistoryModel {
     if (lease && this.#findLease(lease) === undefined) return "noSuchLease";
   }
 
-  /** Comparisons see the state before the outermost transaction. */
+  /**
+   * Evaluates a transaction's comparisons and returns the branch to run. Even in a nested transaction,
+   * comparisons see the state before the outermost one.
+   */
   #chooseBranch({ compare = [], success = [], failure = [] }: TxnRequest) {
     const succeeded = compare.every(({ target, operator, operand = 0n, value = EMPTY, ...span }) => {
       const found = this.#select(span, this.revision);

@@ -1,5 +1,6 @@
 /**
- * Scenarios for the service. They cannot await, so they observe its callbacks.
+ * Scenarios for a node's service layer (`src/service`). A scenario is synchronous and cannot await promises,
+ * so these observe the service's callbacks.
  *
  * @module
  */
@@ -22,7 +23,10 @@ const OPTIONS = { nodes: 3, source: "etcd's API guarantees", settings: { etcdCli
 
 const put = (key: string) => ({ put: { key: new TextEncoder().encode(key) } });
 
-/** Starts the first write of a session. The returned list gets the type of its outcome. */
+/**
+ * Submits `command` through a node's service layer, as the first write of a session. The type of the response
+ * is appended to the returned array when it arrives.
+ */
 function write({ backend }: ReplicaReader, identity: Identity, command: Uint8Array): string[] {
   const outcomes: string[] = [];
   const session = { clientId: new Uint8Array(16).fill(7), sequence: 1, acknowledgedUpTo: 0 };

@@ -9,12 +9,18 @@ import type { ScenarioContext } from "../dsl/context.ts";
 import { type Scenario, scenario } from "../dsl/scenario.ts";
 import { setMutation } from "../dsl/store_steps.ts";
 
-/** Node 1 takes 1.5 s for that many, node 2 twice and node 3 three times as long. */
+/**
+ * The number of keys that the long command deletes. At 10 ms per key, node 1 takes 1.5 s to apply the
+ * command; node 2 takes twice and node 3 three times as long.
+ */
 const KEY_COUNT = 150;
 const OPTIONS = { nodes: 3, source: "drafty", settings: { applyStepMs: 10, etcdClients: 1 } };
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** Returns the last version. */
+/**
+ * Writes `KEY_COUNT` keys, attached to `lease` if given, and waits for all nodes to apply them. Returns the
+ * log index of the last write.
+ */
 function fill(c: ScenarioContext, lease = 0): number {
   let version = 0;
   // In pairs, which are applied in one step.
@@ -33,7 +39,10 @@ function startDelete(c: ScenarioContext): () => boolean {
   return isDone;
 }
 
-/** Counts a node's keys with stale reads on each of its paths. The result checks the counts. */
+/**
+ * Starts counting a node's keys with three kinds of stale read: a range query, a scan and a read through the
+ * service layer. Returns a function that asserts that all three found `count` keys.
+ */
 function startReads(c: ScenarioContext, at: number): (count: number) => void {
   const range = { from: bytes(""), before: bytes(""), limit: 0, reverse: false, select: "count" } as const;
   const query = encodeQuery("read", { database: "", ranges: [range] });

@@ -11,13 +11,13 @@ import { type EtcdChecker, format, type RevisionBatch } from "./checker.ts";
 import type { HostService } from "./host_service.ts";
 
 const MAX_WATCHES = 3;
-/** Events claim to be large, so that responses fill up. */
+/** The size that every event is reported to have. It is exaggerated so that responses fill up. */
 const EVENT_BYTES = 12 * 1024;
 
 export class WatchStream {
   /** The revision of the last progress response. */
   revision = 0;
-  /** The probability that an event does not fit. */
+  /** The probability that the stream simulates a memory shortage when it needs space for an event. */
   shortageRatio: number;
   readonly #client: number;
   readonly #random: Random;
@@ -25,7 +25,7 @@ export class WatchStream {
   readonly #session: WatchSession<RevisionEvent & { length: number }>;
   readonly #checks = new Map<bigint, (batch: RevisionBatch) => void>();
   #creating: WatchRequest | undefined;
-  /** A streamed message that has been taken, but not read yet. */
+  /** A message that has been taken from the session, but whose streamed events have not been read yet. */
   #unread: WatchMessage<RevisionEvent> | undefined;
   #isClosed = false;
   #cancelRead: (() => void) | undefined;
@@ -70,7 +70,10 @@ export class WatchStream {
     service.hooks.watchSession?.(this.#session);
   }
 
-  /** Creates this watch, cancels one or requests progress. */
+  /**
+   * Sends one random request on the stream: it creates `watch`, cancels an open watch or asks for a progress
+   * response.
+   */
   sendRequest(watch: WatchRequest): Promise<void> {
     const random = this.#random;
     if (random.below(MAX_WATCHES) >= this.#checks.size) {
@@ -130,7 +133,10 @@ export class WatchStream {
   }
 }
 
-/** The events are valid until the next write. */
+/**
+ * Reads all streamed events of a message and disposes of its readers. The events are valid only until the
+ * next write to the store.
+ */
 export function takeStreamed({ streamed = [] }: WatchMessage<unknown>): RevisionEvent[] {
   const events: RevisionEvent[] = [];
   for (using read of streamed) {

@@ -56,7 +56,10 @@ export type Fault =
   | { readonly kind: "wipe"; readonly node: NodeId }
   /** Copies the data directory of a running node. */
   | { readonly kind: "backUp"; readonly node: NodeId }
-  /** Restores the backup: in place, as new files, or as a disk image, which leaves no trace. */
+  /**
+   * Restores the node's backup. `"files"` overwrites the files in place, `"copies"` creates new files, and
+   * `"image"` restores a disk image, which the node cannot detect locally.
+   */
   | { readonly kind: "restore"; readonly node: NodeId; readonly as: "files" | "copies" | "image" }
   /** Swaps the node's directory with a second one, which is initially empty. */
   | { readonly kind: "otherDirectory"; readonly node: NodeId }
@@ -66,14 +69,20 @@ export type Fault =
   | { readonly kind: "wrongDirectory"; readonly node: NodeId; readonly of: NodeId }
   /** Starts or stops a node of another cluster at this node's address. */
   | { readonly kind: "impostor"; readonly node: NodeId; readonly isPresent: boolean }
-  /** Adds a one-time flag to the node's unit file, or removes it. */
+  /**
+   * Adds `--rejoin` or `--new-cluster` to every later start of the node, as if an operator had left that
+   * one-time flag in a systemd unit file, or removes the flag again.
+   */
   | {
     readonly kind: "flagLeft";
     readonly node: NodeId;
     readonly flag: "rejoin" | "newCluster";
     readonly isLeft: boolean;
   }
-  /** Operator requests. */
+  /**
+   * The operator registers the node as a member. The next two faults, `removeMember` and `moveMember`, are
+   * operator requests too.
+   */
   | { readonly kind: "addMember"; readonly node: NodeId }
   | { readonly kind: "removeMember"; readonly node: NodeId }
   | { readonly kind: "moveMember"; readonly node: NodeId }

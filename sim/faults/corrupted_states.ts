@@ -1,6 +1,7 @@
 /**
- * Simulates in-memory state corruption by altering a node's digests at some indexes. Its data stays
- * correct, so the other checkers still apply. So do its files, so a restart repairs it.
+ * Simulates in-memory state corruption by altering a node's digests at some indexes. The node's data stays
+ * correct, so the other checkers still apply. Its files stay correct too, so a restart repairs the
+ * corruption.
  *
  * @module
  */
@@ -17,7 +18,10 @@ interface Corruption {
 export class CorruptedStates {
   /** The corruption of each node's current process. */
   readonly #current = new Map<NodeId, Corruption>();
-  /** Includes repaired ones, because a message about them may still be in flight. */
+  /**
+   * Every corruption of the run. Repaired ones are included, because a message about them may still be in
+   * flight.
+   */
   readonly #all: ({ readonly node: NodeId } & Corruption)[] = [];
 
   has(node: NodeId): boolean {
@@ -47,7 +51,9 @@ export class CorruptedStates {
   }
 
   /**
-   * A node may stop as diverged only if it is corrupted. A leader may stop over a dispute if any node was.
+   * Throws if a node stopped as "diverged" or "disputed" although no injected corruption justifies it. A node
+   * may stop as diverged only if its own state is corrupted at that index. A leader may stop over a hash
+   * dispute if any node was ever corrupted.
    */
   checkStop(node: NodeId, { code, index }: DivergedError): void {
     if (code === "disputed" && this.#all.length === 0) {
@@ -64,7 +70,10 @@ export class CorruptedStates {
     }
   }
 
-  /** A leader may report a past difference only if one of the two nodes was corrupted in that range. */
+  /**
+   * Checks a leader's report that a follower's state differed from its own in a past range of indexes. Throws
+   * unless one of the two nodes was corrupted in that range.
+   */
   checkPastDifference(leader: NodeId, follower: NodeId, { after, upTo }: Corruption): void {
     const isJustified = this.#all.some((corruption) =>
       [leader, follower].includes(corruption.node) && corruption.after < upTo && corruption.upTo > after

@@ -84,7 +84,7 @@ export class Directories {
     this.#random = random;
   }
 
-  /** The foreign node running at this node's address, if any. */
+  /** The node of another cluster that is running at this node's address, if any. */
   impostorOf(node: NodeId): Impostor | undefined {
     return this.#impostors.get(node);
   }
@@ -179,7 +179,8 @@ export class Directories {
   }
 
   /**
-   * Whether a node may still count an earlier impostor at another address, possibly from a delayed message.
+   * Whether the cluster may still remember an earlier impostor at an address other than `node`'s, possibly
+   * from a delayed message. The nodes would then count two foreign nodes at once.
    */
   #isOtherImpostorRemembered(node: NodeId): boolean {
     const { queue, settings } = this.#world;

@@ -25,7 +25,9 @@ export function canLose(world: DirectoriesWorld, { node, files }: FileLoss): boo
   return pathsToLose(world.host(node).disk, files).length > 0;
 }
 
-/** Empty if the disk has no such files. */
+/**
+ * The paths of the files that the fault `files` would delete or damage. Empty if the disk has no such files.
+ */
 function pathsToLose(disk: SimDisk, files: LostFiles): string[] {
   if (disk.kindOf(LOCK_PATH) !== "file") return [];
   const survey = scanDirectory(disk, DATA_PATH);
@@ -43,7 +45,11 @@ function pathsToLose(disk: SimDisk, files: LostFiles): string[] {
   }[files];
 }
 
-/** An offset in the last segment before the recorded position. A loss after that is outside drafty's guarantees. */
+/**
+ * Chooses the offset from which the end of the last log segment is destroyed, or returns undefined if there
+ * is none. The offset precedes the position that the node has recorded as durable, because a loss after that
+ * position is outside drafty's guarantees.
+ */
 function findLossOffset(disk: SimDisk): number | undefined {
   const { recorded } = readEvidence(disk, DATA_PATH, decodeLockText(disk.read(LOCK_PATH))?.position);
   const lastSequence = scanDirectory(disk, DATA_PATH).segments.at(-1)?.sequence;
@@ -55,7 +61,8 @@ function findLossOffset(disk: SimDisk): number | undefined {
 }
 
 /**
- * Until it is reset after a snapshot install, the log looks like a complete older log with no sign of the
+ * Whether the log on this disk reaches the last entry of the newest snapshot. After a snapshot is installed,
+ * it may not until the log is reset. Until then, it looks like a complete older log with no sign of the
  * snapshot.
  */
 function reachesSnapshot(disk: SimDisk): boolean {

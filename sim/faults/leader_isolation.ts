@@ -53,7 +53,10 @@ export class LeaderIsolation {
     this.#after(this.#random.between(1, 4) * settings.electionTimeoutMs.max, number, { kind: "heal" });
   }
 
-  /** Schedules a fault, which a later isolation cancels. */
+  /**
+   * Schedules a fault for the isolation with the sequence number `number`. The fault is skipped if a later
+   * isolation has started by then.
+   */
   #after(delayMs: number, number: number, fault: Fault): void {
     this.#world.queue.after(delayMs, () => {
       if (!this.#isStopped && number === this.#count) this.#world.force(fault);

@@ -43,7 +43,7 @@ export class Membership {
   readonly #random: Random;
   /** A node whose new address the others may not know yet. */
   #moving: NodeId = 0;
-  /** Removed nodes that were already restarted. A second attempt would not help. */
+  /** The removed nodes that `maybeStartRemoved` has already restarted. A second attempt would not help. */
   readonly #restarted = new Set<NodeId>();
 
   constructor(world: MembershipWorld, operator: Operator, random: Random) {
@@ -70,7 +70,10 @@ export class Membership {
     return this.#operator.isBusy;
   }
 
-  /** Applies a fault if the operator is idle and the cluster can tolerate it. Returns whether it did. */
+  /**
+   * Applies a fault if the operator is idle and the cluster can tolerate the fault. Returns whether the fault
+   * was applied.
+   */
   apply(fault: MembershipFault): boolean {
     // There is no leader before bootstrap.
     if (this.#operator.isBusy || !this.#world.isBootstrapped) return false;
@@ -101,8 +104,9 @@ export class Membership {
   }
 
   /**
-   * An address update needs a leader. If quorum was lost in the meantime, restarts the node at its old
-   * address, as `docs/operating/membership.md` advises. Returns whether it did.
+   * Restarts a moving node at its old address if quorum was lost during the move, as
+   * `docs/operating/membership.md` advises, because the address update needs a leader. Returns whether a node
+   * was moved back.
    */
   maybeMoveBack(): boolean {
     if (this.#moving === 0 || this.hasIntactMajority([])) return false;
@@ -114,8 +118,9 @@ export class Membership {
   }
 
   /**
-   * A moved cluster waits for a removed node while no member knows that the removal is committed. Starts that
-   * node with its old directory, as `docs/operating/membership.md` advises. Returns whether there was one.
+   * Starts any removed node that the cluster is waiting for, with its old directory, as
+   * `docs/operating/membership.md` advises. A cluster that restarts from copied directories waits for a
+   * removed node while no member knows that the removal is committed. Returns whether a node was started.
    */
   maybeStartRemoved(): boolean {
     const views = this.#world.hosts.flatMap((host) => host.view() ?? []);

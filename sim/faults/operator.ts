@@ -111,7 +111,10 @@ export class Operator {
     });
   }
 
-  /** Round-robin after a timeout: five random picks of unreachable nodes would exhaust the deadline. */
+  /**
+   * Returns the node to try after `unresponsive` has timed out. The choice is round-robin, because five
+   * random picks of unreachable nodes would exhaust the deadline.
+   */
   #nodeAfter(unresponsive: NodeId): NodeId {
     const { nodes } = this.#world;
     return nodes[(nodes.indexOf(unresponsive) + 1) % nodes.length] ?? unresponsive;

@@ -112,7 +112,7 @@ export class OperationRecorder {
     return [...this.#operations.values()];
   }
 
-  /** Throws a RangeError unless the operation is pending. */
+  /** Returns the operation with this id. Throws a RangeError unless the operation is pending. */
   pending(id: number): Operation {
     const operation = this.#operations.get(id);
     if (operation === undefined) throw new RangeError(`operation ${id}: never called, or dropped`);

@@ -20,14 +20,19 @@
 import type { Operation } from "./history.ts";
 import { searchOrder } from "./register_search.ts";
 
-/** Enough for any simulator history. Exhausting it takes a few seconds and on the order of 100 MiB. */
+/**
+ * The default number of placements that the search may try for one key. It is enough for any simulator
+ * history. Exhausting it takes a few seconds and on the order of 100 MiB.
+ */
 const DEFAULT_MAX_STEPS = 500_000;
 /** Maximum number of operations in each section of a violation message. */
 const MAX_LISTED = 12;
 const MAX_VALUE_CHARS = 60;
 
 export interface LinearizabilityOptions {
-  /** How many placements the search may try for one key. */
+  /**
+   * The search's step budget for one key: how many times it may try an operation as the next in the order.
+   */
   readonly maxSteps?: number;
 }
 
@@ -35,13 +40,13 @@ export interface NotLinearizable {
   readonly outcome: "violation";
   readonly key: string;
   /**
-   * A valid order for all responses before the first bad one. Operations pending at that point have no
-   * response.
+   * A valid order of the operations, covering every response before those in `unexplained`. It may include
+   * operations that were still pending at that point, which are listed without a response.
    */
   readonly explained: readonly Operation[];
   /**
-   * The first operation that cannot be linearized. If the budget ran out before it was identified, all
-   * candidates in response order.
+   * The first operation that cannot be linearized. If the search's step budget ran out before that operation
+   * was identified, all candidates in response order.
    */
   readonly unexplained: readonly Operation[];
   /** Other operations that were in flight at the first bad response. */

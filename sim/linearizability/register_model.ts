@@ -8,10 +8,16 @@
  */
 import type { Operation } from "./history.ts";
 
-/** Reserved value numbers. Values returned by gets are numbered from 2. */
+/**
+ * The value number that stands for a missing key. `UNREAD` stands for every value that no get returned, and
+ * values returned by gets are numbered from 2.
+ */
 export const MISSING = 0;
 const UNREAD = 1;
-/** Sentinels for `needs` and `writes`. */
+/**
+ * The `needs` of an operation that accepts any register state, such as a put. `NEEDS_ANY_VALUE` and
+ * `WRITES_NOTHING` are the other sentinels for `needs` and `writes`.
+ */
 export const NEEDS_NOTHING = -1;
 export const NEEDS_ANY_VALUE = -2;
 export const WRITES_NOTHING = -1;
@@ -25,15 +31,19 @@ export interface CompletedOperation {
 }
 
 export interface RegisterModel {
-  /** In call order. */
+  /** The operations that have a response, in call order. */
   readonly completed: CompletedOperation[];
-  /** Writes with an unknown outcome, indexed by value and in call order. */
+  /**
+   * The writes with an unknown outcome, indexed by the number of the value that they write. Each list is in
+   * call order.
+   */
   readonly unknown: Operation[][];
 }
 
 /**
- * Omits gets without a response, which constrain nothing. Throws a RangeError if an operation returned before
- * it was called, which indicates a recording bug.
+ * Converts the operations on one key into the form that the search uses. Omits gets without a response, which
+ * constrain nothing. Throws a RangeError if an operation returned before it was called, which indicates a
+ * recording bug.
  */
 export function createRegisterModel(operations: readonly Operation[]): RegisterModel {
   const inOrder = [...operations].sort((a, b) => a.invokedAt - b.invokedAt);

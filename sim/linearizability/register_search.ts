@@ -38,16 +38,22 @@ import {
 const NO_UNKNOWN = -1;
 
 export type SearchResult =
-  /** `order` is a valid linearization. Unknown operations that it omits had no effect. */
+  /**
+   * `order` is a valid linearization. Operations with an unknown outcome that `order` omits had no effect.
+   */
   | { readonly outcome: "linearizable"; readonly order: Operation[]; readonly steps: number }
   | { readonly outcome: "violation" | "undecided"; readonly steps: number };
 
 /** A choice point for backtracking. */
 interface Frame {
-  /** The length of the trail here. */
+  /**
+   * The length of the search's trail of placed operations at this choice point. Backtracking undoes
+   * placements down to this length.
+   */
   readonly mark: number;
   /**
-   * Flattened pairs: a completed operation to place, and the value of the unknown write to place before it.
+   * The alternatives at this point, as flattened pairs: the index of a completed operation to place next, and
+   * the value of an unanswered write to place just before it, or `NO_UNKNOWN`.
    */
   readonly choices: readonly number[];
   nextChoice: number;
@@ -62,32 +68,50 @@ export function searchOrder(operations: readonly Operation[], maxSteps: number):
 }
 
 class RegisterSearch {
-  /** In call order. Completed operations are identified by their index in this array. */
+  /**
+   * The operations that have a response, in call order. The search identifies them by their index in this
+   * array.
+   */
   readonly #completed: readonly CompletedOperation[];
-  /** The unknown writes of each value, in the order of calls. */
+  /**
+   * The writes with an unknown outcome, indexed by the number of the value that they write. Each list is in
+   * call order.
+   */
   readonly #unknown: readonly (readonly Operation[])[];
-  /** The values that unknown puts write. */
+  /** The numbers of the values that puts with an unknown outcome write. */
   readonly #unknownPuts: readonly number[];
-  /** The bit in `#used` of the first unknown write of each value; the others follow. */
+  /**
+   * For each value, the position in the bit set `#used` of its first write with an unknown outcome. The
+   * value's other such writes have the following bits.
+   */
   readonly #firstBit: number[] = [];
 
   // Current search state.
   #value = MISSING;
   #left: number;
-  /** Completed operations that are not yet placed. */
+  /** The calls and returns of the completed operations that are not yet placed in the order. */
   readonly #events: EventList;
   readonly #placed: Uint16Array;
   #used = 0n;
   readonly #usedOfValue: number[];
-  /** Per value, how many unplaced operations need it and how many could write it. */
+  /**
+   * Per value, how many unplaced operations need to observe it. `#writersLeft` counts how many could still
+   * write it.
+   */
   readonly #readersLeft: number[];
   readonly #writersLeft: number[];
 
-  /** Placements in order: a completed operation, or `-1 - value` for an unknown write. */
+  /**
+   * The order built so far. Each item is the index of a completed operation, or `-1 - value` for a write of
+   * `value` with an unknown outcome.
+   */
   readonly #trail: number[] = [];
   /** The register's value before each placement. */
   readonly #valuesBefore: number[] = [];
-  /** For each configuration that was searched: the minimal sets of used unknown writes. */
+  /**
+   * The memoization table. For each visited combination of register value and placed operations
+   * (`#configuration`), it holds the minimal bit sets of unanswered writes that were used to get there.
+   */
   readonly #seen = new Map<string, bigint[]>();
 
   constructor(operations: readonly Operation[]) {
@@ -141,7 +165,10 @@ class RegisterSearch {
     }
   }
 
-  /** Rule 1. The value does not change, so one pass is enough. */
+  /**
+   * Places every operation that may come next and only observes the current value (rule 1 in the module
+   * comment). The value does not change, so one pass is enough.
+   */
   #placeObservers(): void {
     for (let i = this.#events.first; i !== undefined; i = this.#events.after(i)) {
       // Operations that need a specific value (a get, or a delete that found nothing) never change it.
@@ -149,7 +176,10 @@ class RegisterSearch {
     }
   }
 
-  /** The possible next placements once all observers are placed. */
+  /**
+   * The operations that may be placed next, in the format of `Frame.choices`. Call this after
+   * `#placeObservers`.
+   */
   #choices(): number[] {
     const choices: number[] = [];
     const firstReturnAt = at(this.#completed, this.#events.firstToReturn).returnedAt;
@@ -170,7 +200,11 @@ class RegisterSearch {
     return choices;
   }
 
-  /** Places an operation, optionally after an unknown write. Returns false at a dead end (rule 4). */
+  /**
+   * Places a completed operation, after an unanswered write of `unknownValue` unless that is `NO_UNKNOWN`.
+   * Returns false at a dead end: a value that is still needed was overwritten and cannot be written again
+   * (rule 4 in the module comment).
+   */
   #tryPlace(completed: number, unknownValue: number): boolean {
     const before = this.#value;
     if (unknownValue !== NO_UNKNOWN) this.#placeUnknown(unknownValue);
@@ -237,7 +271,10 @@ class RegisterSearch {
     if (writes >= 0 && writes !== needs) add(this.#writersLeft, writes, change);
   }
 
-  /** Whether this state was visited with a subset of the unknown writes used (rule 3). Records it if not. */
+  /**
+   * Whether the search has already reached this value and set of placed operations using a subset of the
+   * unanswered writes used now (rule 3 in the module comment). If not, records the current state.
+   */
   #isKnown(): boolean {
     const configuration = this.#configuration();
     const known = this.#seen.get(configuration) ?? [];

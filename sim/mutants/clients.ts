@@ -11,7 +11,10 @@ import type { ClientHooks, Mutant } from "../mutant.ts";
 import { decodePackets } from "../workload/raw_client.ts";
 import { withOverrides } from "./platforms.ts";
 
-/** Overrides the retry policy. `decide` is the correct policy. */
+/**
+ * Returns hooks that replace the client's retry policy with `policy`. Its argument `decide` is the correct
+ * policy.
+ */
 function withRetryPolicy(
   policy: (attempt: Attempt, decide: (attempt: Attempt) => Decision, server: ServerAddress) => Decision,
 ): ClientHooks {
@@ -29,7 +32,9 @@ interface Rewrites {
   readonly response?: (response: ClientResponse, to: ClientRequest["type"] | undefined) => ClientResponse;
 }
 
-/** Rewrites a client's messages. `changesOf` is called once per client. */
+/**
+ * Returns hooks that rewrite a client's requests and responses. `createRewrites` is called once per client.
+ */
 function withRewrites(createRewrites: (platform: EventPlatform) => Rewrites): ClientHooks {
   return {
     platform(platform) {
@@ -45,7 +50,10 @@ function withRewrites(createRewrites: (platform: EventPlatform) => Rewrites): Cl
   };
 }
 
-/** Assumes whole frames, which holds for the short messages of simulated clients. */
+/**
+ * Wraps a client's stream so that its requests and responses are rewritten. Assumes that each read and write
+ * consists of whole frames, which holds for the short messages of simulated clients.
+ */
 function changedStream(stream: EventStream, { request, response }: Rewrites): EventStream {
   const requestTypes = new Map<string, ClientRequest["type"]>();
   let buffer: Uint8Array = new Uint8Array();

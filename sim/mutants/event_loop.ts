@@ -22,7 +22,8 @@ function syncsLate(platform: Platform): Platform {
 }
 
 /**
- * Runs the flush synchronously. It is the first callback an iteration defers after reading the wall clock.
+ * Wraps a platform so that an event loop iteration flushes synchronously, before it has processed its input.
+ * The flush is recognized as the first callback that an iteration defers after reading the wall clock.
  */
 function flushesEarly(platform: Platform): Platform {
   let isIterationStart = false;

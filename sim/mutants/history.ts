@@ -36,7 +36,10 @@ function alterForwarded(alter: (request: ProposeRequest) => ProposeRequest): Mut
   });
 }
 
-/** Alters the slices of events that are read a second time. */
+/**
+ * Returns a mutant's settings and hooks for altering a watch's streamed events: those that it reads from the
+ * history a second time instead of buffering them. `tamper` is applied to each slice of such events.
+ */
 function injectIntoStreamed(tamper: <Event>(events: readonly Event[]) => Event[]): ReturnType<typeof inject> {
   return {
     settings,

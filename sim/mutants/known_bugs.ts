@@ -10,7 +10,10 @@ import type { Mutant } from "../mutant.ts";
 
 export interface KnownBug {
   readonly scenario: string;
-  /** "expectation" means one of the scenario's own assertions. */
+  /**
+   * The invariant that the mutant violates in that scenario. "expectation" means one of the scenario's own
+   * assertions.
+   */
   readonly violates: InvariantName;
 }
 

@@ -31,7 +31,11 @@ const RAPID_CHANGES: SettingsOverride = {
 
 const SHORTCUT_PITFALL = "a pitfall of serving follower reads without a round of heartbeats";
 
-/** The rule for follower reads, without one of its conditions. */
+/**
+ * Returns a faulty version of `requestConfirmsLeader`, the rule that lets a follower's ReadIndex request
+ * replace a round of heartbeats. It uses the facts in `assumed` instead of the real ones, which disables one
+ * of its conditions.
+ */
 function assuming(assumed: Partial<ReadRequestFacts>): Mutant["rules"] {
   return { requestConfirmsLeader: (facts) => RAFT_RULES.requestConfirmsLeader({ ...facts, ...assumed }) };
 }

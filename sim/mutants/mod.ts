@@ -22,7 +22,7 @@ import { TIME_MUTANTS } from "./time.ts";
 import { EVENT_LOOP_MUTANTS } from "./event_loop.ts";
 import { VOTE_MUTANTS } from "./votes.ts";
 
-/** By topic, starting with those of the Raft paper. */
+/** All mutants by topic, starting with the topics of the Raft paper. */
 export const MUTANT_GROUPS: Readonly<Record<string, readonly Mutant[]>> = {
   "Leader election": VOTE_MUTANTS,
   "Log replication and snapshots": REPLICATION_MUTANTS,

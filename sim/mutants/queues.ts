@@ -16,10 +16,10 @@ import {
 import type { Mutant, MutantHooks } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 
-/** Number of items between boundaries. */
+/** The number of items in a simulated queue, block or table. Several mutants misbehave at that boundary. */
 const BOUNDARY = 8;
 
-/** At each boundary, a request gets the previous request's response. */
+/** Returns hooks that replace every `BOUNDARY`-th response of this type with the previous one. */
 function repeatsPreviousResponse(type: ClientResponse["type"]): MutantHooks {
   let count = 0;
   let last: ClientResponse | undefined;
@@ -63,7 +63,10 @@ class LastPageLost extends Store {
   }
 }
 
-/** Gives the entry at each boundary its predecessor's data. */
+/**
+ * Gives each entry whose index is a multiple of `BOUNDARY` (or, for a batch, just after one) the data of the
+ * entry before it, if both have the same kind and command count.
+ */
 function withNeighbours(entries: readonly Entry[]): Entry[] {
   return entries.map((entry, at) => {
     const before = entries[at - 1];
@@ -82,7 +85,10 @@ function withShortBatches(entries: readonly Entry[]): readonly Entry[] {
   });
 }
 
-/** Overwrites the previous message's data while the log still references it. */
+/**
+ * Returns hooks that copy the last entry of each received AppendEntries request over the last entry of the
+ * previous request, which the log still references.
+ */
 function reusesReceiveBuffer(): MutantHooks {
   let held: Uint8Array | undefined;
   return {

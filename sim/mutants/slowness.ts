@@ -22,7 +22,11 @@ function syncsOnEventLoop(platform: Platform): Platform {
   });
 }
 
-/** Numbers ReadIndex requests from 1 on the wire. `rounds` holds the nonces that the node itself chose. */
+/**
+ * Returns hooks that replace the nonces of a node's ReadIndex requests with 1, 2, 3 and so on, and restore
+ * them in the responses. `rounds` collects the original nonces. A response is dropped unless `accepts`
+ * returns true for its number.
+ */
 function numbersReadRequests(rounds: number[], accepts: (number: number) => boolean): MutantHooks {
   return {
     send: (message) =>

@@ -9,11 +9,13 @@ import type { Mutant, MutantHooks } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 
 /**
- * Rewrites batches that were blocked on a full disk when a snapshot arrived. `first` is the original batch.
+ * Returns hooks that rewrite a batch with `change` if a snapshot arrived while the batch was blocked on a
+ * full disk. `now` is the batch about to be written, and `first` is the blocked batch from before the
+ * snapshot.
  */
 function whenSuperseded(change: (now: Persist, first: Persist) => Persist): () => MutantHooks {
   return () => {
-    /** The last blocked attempt, into which all earlier ones were merged. */
+    /** The last batch whose write has not succeeded yet. Earlier blocked batches have been merged into it. */
     let waiting: Persist | undefined;
     let isSuperseded = false;
     const reset = () => {

@@ -59,7 +59,10 @@ export function changed<T>(
   return writer.finish();
 }
 
-/** Hides a paused command from the code that handles these requests. */
+/**
+ * Makes the replica handle requests of this type as if no command were partly applied, so that they do not
+ * wait for a long command to finish.
+ */
 function ignoreGate(replica: StoreReplica, type: string): void {
   const { slicer } = replica.store;
   const handle = replica.request.bind(replica);

@@ -39,8 +39,8 @@ export interface SimDiskOptions {
   /** The wall clock. */
   readonly nowMs?: () => number;
   /**
-   * Writes beyond this fail with `noSpace`. Once it is exceeded, so do overwrites, as on a copy-on-write file system.
-   * Defaults to unlimited.
+   * The disk's capacity, unlimited by default. Writes beyond it fail with `noSpace`. Once usage exceeds the
+   * capacity, overwrites fail too, as on a copy-on-write file system.
    */
   readonly capacityBytes?: number;
   /** Called before each operation. If it throws, the operation does not happen and the caller gets the error. */
@@ -64,9 +64,15 @@ export class SimDisk implements FileSystem {
   /** The capacity can be changed at any time. */
   capacityBytes: number;
   beforeOperation: ((operation: DiskOperation, path: string) => void) | undefined;
-  /** Whether anything but its process and power failures has ever changed the files. */
+  /**
+   * Whether the files were ever changed from outside, by an injected bit flip or an operator, rather than by
+   * the node's process or a power failure. `wipe` and `exchange` do not set it.
+   */
   isTampered = false;
-  /** Whether an operator has replaced or removed files. The host clears it once its node has written to them again. */
+  /**
+   * Whether an operator has replaced or removed files. The host clears this flag once its node has made a new
+   * write durable.
+   */
   hasForeignFiles = false;
   readonly nowMs: () => number;
   readonly #random: () => number;
@@ -342,7 +348,7 @@ export class SimDisk implements FileSystem {
 
   // Internals
 
-  /** The path must not exist yet. */
+  /** Creates an empty file, whose directory entry is not yet durable. The path must not exist yet. */
   #create(path: string): SimFile {
     const [directory, name] = this.#split("open", path);
     const file = new SimFile(++this.#lastIdentity);

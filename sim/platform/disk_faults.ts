@@ -4,7 +4,10 @@
  * @module
  */
 
-/** Probabilities from 0 (the default) to 1. They can be changed at any time. */
+/**
+ * The probability of each disk fault, from 0 (the default) to 1. The probabilities can be changed at any
+ * time.
+ */
 export interface DiskFaults {
   /** An append writes only some of its bytes. */
   shortWrite: number;

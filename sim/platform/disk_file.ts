@@ -45,7 +45,10 @@ export class SimFile {
   readonly #disk = new Contents();
   /** The ranges written since the last fsync, in order of writing. */
   #dirty: { readonly from: number; readonly to: number }[] = [];
-  /** The smallest size since the last successful fsync. */
+  /**
+   * The smallest size that the file was truncated to since the last successful fsync; `Infinity` if it was
+   * not truncated.
+   */
   #truncatedTo = Infinity;
 
   constructor(identity: number) {
@@ -88,7 +91,10 @@ export class SimFile {
     for (const { from, to } of this.#dirty.splice(0)) this.#writeBack(from, to);
   }
 
-  /** Drops the dirty data, but not the metadata changes, which a journal would still commit. */
+  /**
+   * Simulates a failed fsync. The dirty data stays readable but is no longer due to be written to disk.
+   * Metadata changes stay pending, since a journal would still commit them.
+   */
   failSync(): void {
     this.#dirty = [];
   }
@@ -150,7 +156,10 @@ export class SimFile {
     this.#truncatedTo = Infinity;
   }
 
-  /** Starts at the beginning of the sector, which may include bytes whose fsync failed. */
+  /**
+   * Copies a range from the page cache to the disk. The copy starts at the beginning of the sector that
+   * contains `from`, so it may include bytes whose fsync failed.
+   */
   #writeBack(from: number, to: number): void {
     const start = from - from % SECTOR_BYTES;
     const end = Math.min(to, this.#disk.sizeBytes);

@@ -30,8 +30,8 @@ export function imageDirectory({ names, mode }: SimDirectory): SimDirectory {
 }
 
 /**
- * A change applies to a specific file. If earlier changes were lost, it must not affect another file of that
- * name.
+ * Applies a create, rename or remove to a directory's entries. A change refers to a specific file: if a crash
+ * has lost earlier changes, it must not remove another file that has the old name.
  */
 export function applyChange(names: Names, change: NameChange): void {
   switch (change.kind) {

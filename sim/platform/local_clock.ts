@@ -11,7 +11,10 @@ export class LocalClock {
   readonly wall: WallClock;
   readonly #queue: EventQueue;
   readonly #lacksMonotonicClock: boolean;
-  /** The clock read `#localAnchorMs` at true time `#anchorMs` and has run at `#rate` since. */
+  /**
+   * The true time at which the clock was last set. The clock read `#localAnchorMs` then, and has run at
+   * `#rate` since.
+   */
   #anchorMs = 0;
   #localAnchorMs = 0;
   #rate = 1;

@@ -50,13 +50,16 @@ export interface Transit {
   readonly to: HostId;
   readonly bytes: Uint8Array;
   readonly arriveMs: number;
-  /** Prevents its delivery. */
+  /** Prevents the delivery of this copy of the message. */
   readonly drop: () => void;
 }
 
 export class Network {
   conditions: NetworkConditions;
-  /** Observes the messages whose bytes were passed to `send`. */
+  /**
+   * Called for each copy of a message that starts on its way, if the sender passed the message's bytes to
+   * `send`.
+   */
   onTransit: ((transit: Transit) => void) | undefined;
   readonly counts: NetworkCounts = {
     sent: 0,

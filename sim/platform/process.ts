@@ -18,7 +18,7 @@ import type { LocalClock } from "./local_clock.ts";
 import type { HostId } from "./network.ts";
 import type { Random } from "./random.ts";
 
-/** Timers fire slightly late. If they fired early, a process could spin forever just short of a deadline. */
+/** How late a timer fires. If timers fired early, a process could spin forever just short of a deadline. */
 const TIMER_LATE_MS = 0.05;
 /** A 0 ms timer yields to other work, modelled as a random delay of up to this long. */
 const MAX_YIELD_MS = 20;
@@ -37,7 +37,10 @@ export interface ProcessOptions {
   readonly clock: LocalClock;
   readonly random: Random;
   readonly connect: Connect;
-  /** The certificate verification result that its peers see. If set, its connections count as TLS. */
+  /**
+   * The result that peers get when they verify this process's certificate. If set, the process's connections
+   * count as TLS.
+   */
   readonly verification?: CertificateVerification | undefined;
 }
 
@@ -69,8 +72,8 @@ export class Process implements Platform {
   /** Sum of the host clock's backward steps, added so that `now` never decreases. */
   #setBackMs = 0;
   /**
-   * `now` at the end of the last iteration. A lower bound, in case its wait is cut short or the clock slows
-   * down.
+   * The value of `now` at the end of the last iteration. It is a lower bound for `now` in the next iteration,
+   * in case the process is woken early or the clock slows down.
    */
   #lastNowMs = -Infinity;
   /** Time that the current iteration has spent on disk I/O or slow work. */
@@ -143,7 +146,10 @@ export class Process implements Platform {
     return this.#options.connect(this, port, callbacks);
   }
 
-  /** The call takes effect only at its end, so that a crash finds an fsync in flight incomplete. */
+  /**
+   * Runs a disk call in the background, after the disk's latency. The call takes effect only when that time
+   * is over, so a crash during an fsync leaves the fsync incomplete.
+   */
   readonly callDisk: CallDisk = (call, onResult, onError) => {
     const { queue, diskLatencyMs } = this.#options;
     const latencyMs = diskLatencyMs?.(call) ?? 0;
@@ -190,7 +196,10 @@ export class Process implements Platform {
     if (this.#isInIteration) this.#waitedMs += durationMs;
   }
 
-  /** Like `wait`, for slow work in a promise continuation, which runs between iterations. */
+  /**
+   * Keeps the process busy for `durationMs`. Use this instead of `wait` for slow work in a promise
+   * continuation, which runs between iterations.
+   */
   block(durationMs: number): void {
     if (this.#isInIteration) throw new Error("block() was called in an iteration; use wait()");
     this.#busyUntilMs = this.trueMs + durationMs;

@@ -1,6 +1,6 @@
 /**
- * Seeded random number streams. Each link, disk, client and fault plan has its own, so removing one fault
- * does not perturb the rest and a failing run can be shrunk.
+ * Seeded random number streams. The network, the fault plan and each disk and client have their own, so
+ * removing one fault does not perturb the rest and a failing run can be shrunk.
  *
  * @module
  */

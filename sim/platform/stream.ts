@@ -11,7 +11,10 @@ import type { Process } from "./process.ts";
 /** Holds copies of written bytes, because writers reuse their buffers. */
 const IN_FLIGHT_BYTES = new ByteArena();
 
-/** Preallocated: capturing a stack trace costs as much as ten simulated events. */
+/**
+ * The error of a connection that was reset. It is preallocated, because capturing a stack trace costs as much
+ * as ten simulated events.
+ */
 export const RESET = Object.assign(new Error("Connection reset by peer"), { code: "ECONNRESET" });
 
 /** Carries a stream's writes and its close to the remote end. */
@@ -28,14 +31,20 @@ export class Stream implements ByteStream {
   readonly remoteHost: string;
   readonly localHost: string;
   readonly verification: CertificateVerification | undefined;
-  /** Set once both ends exist. */
+  /** Carries this end's writes and its close to the remote end. Undefined until the connection is set up. */
   transport: StreamTransport | undefined;
   remote: Stream | undefined;
   /** Whether a slow remote reader blocks this end's writes. */
   hasFlowControl = false;
-  /** If finite, a write sends only what fits beside the bytes that are still unread, and the rest later. */
+  /**
+   * The size of the socket buffer. If it is finite, a write sends only what fits in addition to the bytes
+   * that the remote end has not read yet, and sends the rest later.
+   */
   bufferBytes = Infinity;
-  /** Checked on arrival. If false, bytes in flight from this end are discarded. */
+  /**
+   * Called when a write from this end arrives over an unreliable connection. If it returns false, the write
+   * is discarded.
+   */
   shouldDeliver: () => boolean = () => true;
   readonly process: Process;
   #handler: StreamHandler | undefined;

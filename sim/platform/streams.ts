@@ -17,7 +17,10 @@ import { RESET, Stream } from "./stream.ts";
 const RESEND_AFTER_MS = 200;
 const MAX_RESENDS = 8;
 
-/** Preallocated: capturing a stack trace costs as much as ten simulated events. */
+/**
+ * The error of a connection that was refused. It is preallocated, because capturing a stack trace costs as
+ * much as ten simulated events.
+ */
 const REFUSED = Object.assign(new Error("Connection refused"), { code: "ECONNREFUSED" });
 
 export class VirtualPort implements Port {
@@ -59,7 +62,10 @@ export class VirtualPort implements Port {
   }
 }
 
-/** Intercepts an unreliable write before it enters the network. Call `send` to forward it. */
+/**
+ * Intercepts a write on an unreliable connection, such as a peer link, before it enters the network. It sees
+ * only the writes of the end that opened the connection. Call `send` to forward the write.
+ */
 export type WriteInterceptor = (
   from: HostId,
   to: HostId,
@@ -130,7 +136,10 @@ export class Streams {
     };
   };
 
-  /** Retransmits on loss, up to a limit, and delivers at most once. */
+  /**
+   * Sends one message of a reliable connection. Retransmits it on loss, up to `MAX_RESENDS` times, and calls
+   * `deliver` at most once.
+   */
   transmit(from: HostId, to: HostId, departMs: number, deliver: () => void, resends = 0): void {
     let isSettled = false;
     const settle = (run: () => void) => {
@@ -157,7 +166,8 @@ export class Streams {
   };
 
   /**
-   * Like `connectUnreliable`, but the client sees refused connections and resets, and the node sees disconnects.
+   * Opens a client connection on which each write can be lost, duplicated or reordered. Unlike with
+   * `connectUnreliable`, the client sees refused connections and resets, and the node sees disconnects.
    */
   readonly connectClientUnreliable: Connect = (process, port, callbacks) => {
     if (this.portAt(port) === undefined) return this.connect(process, port, callbacks);
@@ -183,7 +193,11 @@ export class Streams {
     return local;
   }
 
-  /** If nothing is listening, the write is dropped and `refused` is called. */
+  /**
+   * Sends one write to `port` as an independent message, which can be lost, duplicated or reordered. If the
+   * port is closed when the write arrives, the write is dropped and a refusal is sent back, which calls
+   * `refused`.
+   */
   writeUnreliable(local: Stream, port: number, bytes: Uint8Array, refused?: () => void): void {
     const { process } = local;
     const to = this.#ports.get(port)?.process.hostId;

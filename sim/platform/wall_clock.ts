@@ -9,7 +9,7 @@ import type { Random } from "./random.ts";
 
 /** The start of every simulation: 1 January 2026. */
 export const SIM_EPOCH_MS = 1_767_225_600_000;
-/** Applies to all clocks except the one that is off by years. */
+/** The largest error of a wall clock in either direction, except for the one clock that is off by years. */
 export const MAX_WALL_SKEW_MS = 3_600_000;
 const EXTREME_SKEW_MS = 30 * 365 * 86_400_000;
 

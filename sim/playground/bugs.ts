@@ -129,7 +129,7 @@ function staleRead(c: LessonContext, hasBug: boolean): void {
   );
 }
 
-/** Named after their mutants. */
+/** The lessons that each demonstrate a bug. Each has the name of the mutant that it injects. */
 export const BUGS: readonly Lesson[] = [
   {
     name: "votes-twice",

@@ -10,13 +10,19 @@ import type { Caption, LessonInfo, Message } from "./recording.ts";
 /** The one-way latency of every link, long enough for messages to be seen next to the timers. */
 export const DELAY_MS = 30;
 const SLOW_LINK_MS = 3 * DELAY_MS;
-/** Several round trips, but short enough that a write commits before the client retries it. */
+/**
+ * The duration of an fsync on a slow disk. It lasts several round trips, but is short enough that a write
+ * commits before the client retries it.
+ */
 export const SLOW_SYNC_MS = 200;
 
 export interface Lesson extends LessonInfo {
   readonly nodes: number;
   readonly settings?: Partial<Settings>;
-  /** Playback starts at the first caption, where the lesson's bug is switched on if `hasBug` is set. */
+  /**
+   * The lesson's script. Playback starts at its first caption, where the lesson's bug is switched on if
+   * `hasBug` is set.
+   */
   readonly run: (c: LessonContext, hasBug: boolean) => void;
 }
 
@@ -42,7 +48,10 @@ export class LessonContext extends ScenarioContext {
     this.#initialBug = initialBug;
   }
 
-  /** Waits until `claim` holds, and adds a caption there. The lesson fails if it never does. */
+  /**
+   * Advances time until `claim` holds, and adds the caption `text` at that time. The lesson fails if the
+   * claim does not come true.
+   */
   explain(text: string, claim: () => boolean): void {
     this.until(text, claim, 3_000);
     if (this.captions.length === 0 && this.#initialBug !== undefined) this.perform(`bug ${this.#initialBug}`);
@@ -52,7 +61,10 @@ export class LessonContext extends ScenarioContext {
     this.advance(1); // exclude the script's next step
   }
 
-  /** Node 1 leads, all nodes have applied x=old, and `successor` will be the first to time out. */
+  /**
+   * Sets up the usual start of a lesson: node 1 leads, all nodes have applied x=old, and `successor` will be
+   * the first to time out.
+   */
   prepare(successor: number): void {
     this.until("node 1 leads", () => this.leader === 1);
     favour(this.#world, successor);
@@ -149,7 +161,10 @@ export class LessonContext extends ScenarioContext {
     }
   }
 
-  /** Once all initial members are empty, they bootstrap a new cluster, to which the invariants do not extend. */
+  /**
+   * Wipes a node's disk and restarts the node, unless it is the last initial member with a log. Once all
+   * initial members are empty, they would bootstrap a new cluster, to which the invariants do not extend.
+   */
   #wipeAndRestart(node: number): void {
     const { settings, checker } = this.#world;
     const withLog = this.nodes.filter((id) => id <= settings.nodes && checker.diskOf(id).durable.length > 0);

@@ -61,7 +61,10 @@ interface Details {
   readonly isAccepted?: boolean;
 }
 
-/** Selects the fields of Figures 2 and 13. On the wire, the sender's id is in the envelope. */
+/**
+ * Returns the kind of a peer message and the fields to show, which are those of Figures 2 and 13 of the Raft
+ * paper. `from` supplies the sender's id, which on the wire is in the envelope.
+ */
 function describePeerMessage(message: PeerMessage, from: number): Details {
   const { term } = message;
   switch (message.type) {
@@ -109,7 +112,10 @@ function formatField(value: unknown): string {
 
 const CELLS = new WeakMap<Entry, LogCell>();
 
-/** Returns the same object for the same entry, so that frames share it. */
+/**
+ * Returns the cell that shows a log entry on the page. The same entry always gives the same object, so that
+ * frames share it.
+ */
 export function describeEntry(entry: Entry): LogCell {
   const cell = CELLS.get(entry) ?? { index: entry.index, term: entry.term, ...describePayload(entry) };
   CELLS.set(entry, cell);

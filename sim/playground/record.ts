@@ -26,13 +26,17 @@ import { SANDBOX, TOUR } from "./tour.ts";
 
 const LESSONS = [SANDBOX, ...TOUR, ...BUGS];
 const MAX_NODES = 7;
-/** Bounds the cost of a replay. It takes 100 minutes to watch at the default speed. */
+/**
+ * The longest simulated time of a lesson, which bounds the cost of a replay. A run of this length takes 100
+ * minutes to watch at the default speed.
+ */
 const MAX_RUN_MS = 300_000;
 
 /** Thrown through a lesson's script when the user intervenes. */
 class Interruption extends Error {}
 
 /**
+ * Runs the lesson or simulation that a playground link describes, and returns its recording.
  * @param fragment the link's fragment, without the "#"
  * @param untilMs how far to continue a lesson after its script and the user's commands
  * @throws RangeError if the link is invalid
@@ -44,7 +48,11 @@ export async function record(fragment: string, untilMs = 0): Promise<Recording> 
   return { ...run, lessons: LESSONS.map(describeLesson) };
 }
 
-/** Tests vary `seed`, to show that the lessons do not depend on it. */
+/**
+ * Runs a lesson's script, which the first of the user's commands in `link` cuts short, and then those
+ * commands. Continues until `untilMs`, and returns the recording. Tests vary `seed`, to show that the lessons
+ * do not depend on it.
+ */
 export function recordLesson(link: URLSearchParams, untilMs: number, seed = 1): Omit<Recording, "lessons"> {
   const lesson = findNamed(link, "lesson", LESSONS) ?? SANDBOX;
   const hasBug = lesson.rule !== undefined && !link.has("fixed");

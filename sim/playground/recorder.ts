@@ -23,7 +23,10 @@ const MAX_OPERATIONS = 5;
 /** A disk is shown as slow if an fsync takes this long. */
 const MIN_SLOW_SYNC_MS = 50;
 
-/** Other invariants are listed only if they are violated first or end the run. */
+/**
+ * The invariants that the page always lists, with their titles. Others are listed only if they are the first
+ * to be violated or end the run.
+ */
 const LISTED_INVARIANTS: Partial<Record<InvariantName, string>> = {
   "election-safety": "Election Safety",
   "leader-append-only": "Leader Append-Only",
@@ -52,7 +55,7 @@ export class Recorder {
   #keys: string[] = [];
   #historyEventCount = 0;
 
-  /** Must be called before the hosts start. */
+  /** Starts recording `world`. Must be called before the hosts start. */
   attach(world: World): void {
     this.#world = world;
     world.beforeStep = () => this.#capture();
@@ -69,7 +72,11 @@ export class Recorder {
     };
   }
 
-  /** Returns rules that follow `bug`, which must be one of `mutants`, and that record each wrong decision. */
+  /**
+   * Returns Raft rules that behave as in the mutant currently in `this.bug`, or correctly if there is none,
+   * and that record each wrong decision as an event. `mutants` must include every mutant that may be switched
+   * on.
+   */
   instrumentRules(mutants: readonly Mutant[]): Partial<Rules> {
     const names = mutants.flatMap(({ rules = {} }) => Object.keys(rules) as (keyof Rules)[]);
     const decide = (name: keyof Rules, args: unknown[]) => {
@@ -88,7 +95,9 @@ export class Recorder {
     return this.#inFlight;
   }
 
-  /** Does nothing if the message has arrived or was already dropped. */
+  /**
+   * Drops the in-flight message with this id. Does nothing if the message has arrived or was already dropped.
+   */
   drop(id: number): void {
     const message = this.#inFlight.find((message) => message.id === id);
     if (message === undefined || message.droppedAtMs !== undefined) return;
@@ -262,7 +271,10 @@ export class Recorder {
   }
 }
 
-/** @param durable the checker's copy of the disk, which also has the entries that were compacted or unloaded */
+/**
+ * Returns the cells for the last entries of a node's log. `view` is undefined while the node is down.
+ * @param durable the checker's copy of the disk, which also has the entries that were compacted or unloaded
+ */
 function describeLog(view: RaftView | undefined, durable: readonly Entry[]): LogCell[] {
   const lastIndex = view?.lastLogIndex ?? durable.length;
   const log: LogCell[] = [];

@@ -9,7 +9,10 @@ export interface Recording {
   readonly title: string;
   /** Everything that the user can open. */
   readonly lessons: readonly LessonInfo[];
-  /** Undefined for a run of the simulator, which cannot be changed or extended. */
+  /**
+   * The lesson that was recorded. Undefined for a seed or scenario of the simulator, which cannot be changed
+   * or extended.
+   */
   readonly lesson: LessonInfo | undefined;
   readonly captions: readonly Caption[];
   /** In order of time, starting at 0. Consecutive frames share the objects that did not change. */
@@ -27,15 +30,24 @@ export interface LessonInfo {
   readonly title: string;
   /** The section of the Raft paper. */
   readonly section?: string;
-  /** Set if the lesson shows the mutant of the same name: the rule that prevents the harm. */
+  /**
+   * For a lesson about a bug, the Raft rule that prevents the harm, in one sentence. Such a lesson has the
+   * name of the mutant that it shows.
+   */
   readonly rule?: string;
-  /** The code of that rule. */
+  /** The source code that implements `rule`. */
   readonly source?: RuleSource;
-  /** What the captions refer to. The page hides the other parts until the user asks for all controls. */
+  /**
+   * The parts of the page that the captions refer to. The page hides the other parts until the user asks for
+   * all controls.
+   */
   readonly needs?: readonly Part[];
 }
 
-/** A group of controls, by its label, or the Raft variables that are shown next to the logs. */
+/**
+ * An optional part of the page: a group of controls, by its label, or a set of Raft variables that is shown
+ * next to the logs ("votes" or "indexes").
+ */
 export type Part = "Partition" | "Node" | "Disk" | "Link" | "Bug" | "Client" | "votes" | "indexes";
 
 export interface RuleSource {
@@ -56,7 +68,7 @@ export interface Frame {
   readonly atMs: number;
   readonly events: readonly RunEvent[];
   readonly nodes: readonly NodeState[];
-  /** Those in flight, and those that have just arrived. */
+  /** The messages in flight, and those that have just arrived. */
   readonly messages: readonly Message[];
   /** The faulty links, keyed by "from-to". */
   readonly links: Readonly<Record<string, "cut" | "slow">>;
@@ -86,7 +98,7 @@ export interface NodeState {
   readonly votedFor: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
-  /** Later entries are waiting for an fsync. */
+  /** The index of the last entry on disk. Later entries are waiting for an fsync. */
   readonly durableIndex: number;
   /** What a leader knows of each follower's log. Empty on other nodes. */
   readonly progress: readonly {
@@ -94,11 +106,11 @@ export interface NodeState {
     readonly nextIndex: number;
     readonly matchIndex: number;
   }[];
-  /** Undefined unless the election timer is running. */
+  /** When the election timer will expire. Undefined unless the timer is running. */
   readonly timeoutAtMs: number | undefined;
   /** The votes or pre-votes that a candidate has, and how many it needs. */
   readonly votes: { readonly count: number; readonly quorum: number } | undefined;
-  /** The end of the log. */
+  /** The last entries of the log. */
   readonly log: readonly LogCell[];
   /** Recently used keys in the state machine, as "key=value". */
   readonly values: string;
@@ -113,20 +125,23 @@ export interface LogCell {
 }
 
 export interface Message {
-  /** Counts the messages of a run, so a replay assigns the same ids. */
+  /** The message's sequence number within the run, so a replay assigns the same ids. */
   readonly id: number;
   readonly from: number;
   readonly to: number;
   readonly departMs: number;
   readonly arriveMs: number;
-  /** Set in the frames after it was dropped. */
+  /** When the message was dropped. Set only in the frames from then on. */
   readonly droppedAtMs?: number;
   readonly name: string;
   readonly kind: "vote" | "entries" | "heartbeat" | "client" | "other";
   /** Undefined for a request. */
   readonly isAccepted: boolean | undefined;
   readonly summary: string;
-  /** Under the paper's names, where it has the message. */
+  /**
+   * The message's fields, formatted for display. For the messages that the Raft paper defines, these are the
+   * paper's fields under the paper's names.
+   */
   readonly fields: Readonly<Record<string, string>>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Cuts a rule of the paper, and the line with which a mutant replaces it, out of the source files. These are
- * embedded as text, because a build has only minified code.
+ * Extracts from drafty's source files the code of a Raft rule, and the line with which a mutant replaces that
+ * rule. The files are embedded as text, because a build has only minified code.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import SERVICE_MUTANTS from "../mutants/service.ts" with { type: "text" };
 import VOTE_MUTANTS from "../mutants/votes.ts" with { type: "text" };
 import type { RuleSource } from "./recording.ts";
 
-/** @throws Error unless the mutant replaces one of the paper's rules, on one line */
+/**
+ * Returns the source code of the rule that the named mutant breaks, with the mutant's replacement.
+ * @throws Error unless the mutant replaces one of the paper's rules, on one line
+ */
 export function findRuleSource(mutant: string): RuleSource {
   const [, replacement = "", name] = search(
     REPLICATION_MUTANTS + SERVICE_MUTANTS + VOTE_MUTANTS,

@@ -280,7 +280,10 @@ function logRepair(c: LessonContext): void {
   );
 }
 
-/** Also shows the bug that the figure warns of. One entry per request keeps the no-op apart from older entries. */
+/**
+ * The lesson for Figure 8 of the Raft paper. With `hasBug`, it also shows the bug that the figure warns of.
+ * It sends one entry per request, so that a new leader's no-op is replicated separately from older entries.
+ */
 export const FIGURE_8: Lesson = {
   name: "figure-8",
   title: "Figure 8",

@@ -65,8 +65,8 @@ export function groupLines(lines: readonly TraceLine[]): TraceLine[] {
 }
 
 /**
- * Merging moves a line earlier. It must not pass a line about the same node, or a stopped node could appear
- * to send.
+ * Whether `line`, which is about `node`, may move ahead of the line `earlier` in order to be merged. It must
+ * not pass a line about the same node, or a stopped node could appear to send.
  */
 function mayPass(line: TraceLine, node: number, earlier: TraceLine): boolean {
   // The order of simultaneous link cuts is irrelevant.

@@ -9,13 +9,25 @@ import type { Failure, RunResult } from "../run.ts";
 import { groupLines } from "./line_groups.ts";
 import type { TraceKind, TraceLine } from "./trace.ts";
 
-/** Fits on one screen. Only planned faults can make a report longer. */
+/**
+ * The most trace lines in a report, so that it fits on one screen. Only the faults of the run's plan can make
+ * a report longer.
+ */
 const MAX_LINES = 18;
-/** Enough for a linearizability violation to include the inconsistent response. */
+/**
+ * The most lines of a violation's detail that a report shows. That is enough for a linearizability violation
+ * to include the inconsistent response.
+ */
 const MAX_DETAIL_LINES = 3;
-/** Shorter reports include lines that would otherwise be omitted. */
+/**
+ * If fewer trace lines than this are relevant, the report shows this many of the last lines instead, relevant
+ * or not.
+ */
 const MIN_LINES = 8;
-/** The last lines before a violation are always kept, since one of them triggered it. */
+/**
+ * How many of the last relevant lines before a violation are kept whatever their weight, since one of them
+ * triggered it. This does not apply to the invariants in `CHECKED_AFTER_RUN`.
+ */
 const LAST_LINES = 3;
 
 /** Invariants whose reports include client traffic. */
@@ -31,7 +43,10 @@ const CLIENT_INVARIANTS: ReadonlySet<InvariantName> = new Set<InvariantName>([
 /** Invariants checked after the run, so the last trace lines are unrelated to the violation. */
 const CHECKED_AFTER_RUN: ReadonlySet<InvariantName> = new Set<InvariantName>(["durability", "determinism"]);
 
-/** When there are too many lines, those with higher weights are kept. */
+/**
+ * The base weight of each kind of trace line. When a report has too many lines, those with higher weights are
+ * kept.
+ */
 const WEIGHTS: Readonly<Record<TraceKind, number>> = {
   note: 0,
   message: 1,
@@ -140,7 +155,10 @@ function dropNoise(lines: readonly TraceLine[], failure: Failure | undefined): T
   });
 }
 
-/** A new leader emits its role change after sending its first entries. The report shows it first. */
+/**
+ * Whether the line shows a node winning an election. A new leader emits its role change after sending its
+ * first entries, but the report shows the role change first.
+ */
 function isElectionWin({ event }: TraceLine): boolean {
   return event?.kind === "role" && event.reason.code === "elected";
 }
@@ -214,7 +232,10 @@ function createScorer(failure: Failure | undefined, isEachFaultNeeded: boolean):
   };
 }
 
-/** Pre-votes precede every election, and heartbeats carry no information. */
+/**
+ * Whether the line is about a pre-vote or a heartbeat. Reports normally leave these out, because pre-votes
+ * precede every election and heartbeats carry no information.
+ */
 function isRoutine({ lostMessage, message = lostMessage, event }: TraceLine): boolean {
   if (event?.kind === "role") {
     return event.to === "preCandidate" || (event.from === "preCandidate" && event.to === "follower");
@@ -229,7 +250,10 @@ function isRetried({ response }: TraceLine): boolean {
   return response.code === "noLeader" || response.code === "leadershipLost";
 }
 
-/** "append entries 3 to 5", "committed up to entry 4", "written at entry 4". */
+/**
+ * Whether a trace line refers to the entry with this index, as in "append entries 3 to 5", "committed up to
+ * entry 4" or "written at entry 4".
+ */
 function mentionsEntry(text: string, entry: number): boolean {
   const [, from, to = from] = /(?:append|truncated) entr(?:y|ies) (\d+)(?: to (\d+))?/.exec(text) ?? [];
   if (from !== undefined) return Number(from) <= entry && entry <= Number(to);

@@ -24,9 +24,9 @@ const LIMITS: ShrinkLimits = { maxRuns: 400, maxEvents: 6_000_000 };
 export interface ShrinkResult {
   /** Options that reproduce the minimized failure. */
   readonly options: RunOptions;
-  /** Includes the recorded trace. */
+  /** The result of the minimized run, including its recorded trace. */
   readonly result: RunResult;
-  /** How many runs it took. */
+  /** How many runs the shrinking took. */
   readonly runs: number;
 }
 
@@ -130,7 +130,10 @@ class Search {
     return this.#isStopped || this.runs >= this.#limits.maxRuns || this.#events >= this.#limits.maxEvents;
   }
 
-  /** Keeps the change if the same invariant is still violated. */
+  /**
+   * Runs the seed with these settings and this plan, and keeps them if the same invariant is still violated.
+   * Returns whether they were kept.
+   */
   async *#try(settings: Settings, plan: readonly Action[]): Steps<boolean> {
     if (this.#isExhausted) return false;
     this.runs++;

@@ -28,7 +28,9 @@ export type TraceKind =
   | "highlight"
   | "note";
 
-/** Replica events not listed here are notes. */
+/**
+ * The kind of trace line for each kind of replica event. Events that are not listed here get the kind "note".
+ */
 export const KIND_OF_EVENT: { readonly [Kind in ReplicaEvent["kind"]]?: TraceKind } = {
   role: "role",
   truncated: "log",
@@ -42,7 +44,7 @@ interface TraceSubject {
   readonly message?: PeerMessage;
   /** Set instead of `message` on lines of kind "lost". */
   readonly lostMessage?: PeerMessage;
-  /** Also set on the line for its response. */
+  /** The client request that the line shows. Also set on the line for that request's response. */
   readonly request?: ClientRequest;
   readonly response?: ClientResponse;
   readonly event?: ReplicaEvent;
@@ -103,7 +105,10 @@ export function isClientRequest({ request, response }: TraceLine): boolean {
   return request !== undefined && response === undefined;
 }
 
-/** Every connection starts with a hello, so reports omit it. */
+/**
+ * Returns the kind of trace line for a client request or its response. Every connection starts with a hello,
+ * so a hello is a "note", which reports omit.
+ */
 export function kindOfRequest({ type }: ClientRequest): TraceKind {
   return type === "HelloRequest" ? "note" : "client";
 }

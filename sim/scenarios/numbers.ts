@@ -8,7 +8,10 @@ import type { Random } from "../platform/mod.ts";
 import type { ScenarioContext } from "../dsl/context.ts";
 import { scenario } from "../dsl/scenario.ts";
 
-/** Unreachable values, rejected in every field (`src/raft/integrity/range_checks.ts`). */
+/**
+ * Values that no real run can reach, which a receiver rejects in the fields that it checks
+ * (`src/raft/integrity/range_checks.ts`).
+ */
 const OUT_OF_RANGE: readonly number[] = [
   Number.MAX_SAFE_INTEGER,
   Number.MAX_SAFE_INTEGER - 1,
@@ -20,15 +23,15 @@ const OUT_OF_RANGE: readonly number[] = [
 /** Large values that the receiver cannot rule out. */
 const LARGE: readonly number[] = [2 ** 47, 2 ** 46, 2 ** 40, 2 ** 32, 2 ** 31, 2 ** 20];
 /**
- * Safety depends on these fields, and a plausible wrong value is trusted (docs/internals/design/storage.md).
- * They get only out-of-range values.
+ * The message fields that are corrupted only with out-of-range values. Safety depends on these fields, and a
+ * receiver trusts a plausible wrong value (docs/internals/design/storage.md).
  */
 const TRUSTED_FIELDS: readonly string[] = [
   "AppendEntriesRequest.leaderCommit",
   "RequestVoteRequest.lastLogIndex",
   "RejoinResponse.configurations",
 ];
-/** 32-bit fields. */
+/** The message fields that hold a 32-bit hash, and so are corrupted with a random 32-bit value. */
 const HASHES: readonly string[] = ["digest", "chainHash", "wrongDigest", "checksum"];
 
 /** Workloads that run during the corruption, chosen to cover every role. */

@@ -8,7 +8,7 @@ import type { ScenarioContext } from "../dsl/context.ts";
 
 const ON_DISK = { loadedLogBytes: 0, segmentBytes: 2_000 } as const;
 
-/** Enough for several segments. */
+/** Writes enough data to fill several log segments. */
 function writeMany(c: ScenarioContext, name: string): void {
   for (let i = 0; i < 12; i++) c.put(`k${i}`, `${name} ${i}`.padEnd(600, "."));
 }

@@ -12,7 +12,7 @@ import type { SingleRequest } from "../workload/single_requests.ts";
 import { PRODUCTION_TIMEOUTS } from "./runs.ts";
 
 const ROUND_TRIP_MS = 40;
-/** So slow that the node notices no timeout. */
+/** A clock rate so slow that the node's timeouts do not expire during a scenario. */
 const SLOW_CLOCK_RATE = 0.001;
 
 /** Cuts off a minority that includes node 1, which leads. The others elect a new leader and overwrite "x". */

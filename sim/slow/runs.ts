@@ -15,7 +15,10 @@ import { scenario } from "../dsl/scenario.ts";
 const { heartbeatMs, electionTimeoutMs } = defaultClusterConfig();
 export const PRODUCTION_TIMEOUTS = { heartbeatMs, electionTimeoutMs };
 
-/** The range of each resource's delay. `SlowSteps` defines its meaning. */
+/**
+ * The minimum and maximum delay for each resource that can be slow. The `SlowSteps` method of the same name
+ * defines what the delay means.
+ */
 const DELAYS_MS = { disk: [100, 1_000], link: [100, 600], bandwidth: [50, 400], cpu: [100, 500] } as const;
 
 /** The deadline of a request that needs no election. */
@@ -43,9 +46,12 @@ class SlowRun {
   readonly #resource: keyof typeof DELAYS_MS;
   readonly #isEverywhere: boolean;
   readonly #isHung: boolean;
-  /** 0 for a hung disk, which nothing may wait for. */
+  /**
+   * The delay of the slow resource, from which deadlines are computed. It is 0 for a hung disk, because
+   * nothing may wait for that disk.
+   */
   readonly #delayMs: number;
-  /** The members that must serve requests: all but one whose disk alone is slow. */
+  /** The members that must serve requests. If a single node has a slow disk, that node is left out. */
   #healthy: NodeId[];
 
   constructor(c: ScenarioContext) {
@@ -169,7 +175,10 @@ class SlowRun {
     this.#awaitVoter(node);
   }
 
-  /** No client can renew a lease while nothing commits, so that time must not count. */
+  /**
+   * Hangs the disks of all healthy members for a while, and checks that replicated time stands still. No
+   * client can renew a lease while nothing commits, so that period must not count.
+   */
   #hangAllDisks(): void {
     const c = this.#c;
     const leader = this.#awaitLeader();
@@ -184,7 +193,9 @@ class SlowRun {
     c.expect("replicated time does not advance while nothing commits", skippedMs >= 2_000, skippedMs);
   }
 
-  /** Makes a node with an empty disk need a snapshot. */
+  /**
+   * Has every healthy node take a snapshot, so that a node with an empty disk needs a snapshot to catch up.
+   */
   #compactLogs(): void {
     const c = this.#c;
     const upTo = Math.min(...this.#healthy.map((node) => c.view(node)?.lastApplied ?? 0));

@@ -36,7 +36,7 @@ const decoder = new TextDecoder();
 
 /** Up-to-date connection settings, as an operator would supply them. */
 export interface ClientConfiguration {
-  /** Indexed by node id minus 1. */
+  /** The nodes' client addresses, indexed by node id minus 1. */
   readonly servers: readonly ServerAddress[];
   /** Empty while the cluster has none. */
   readonly clusterUid: string;
@@ -61,7 +61,7 @@ export interface ClientSettings {
    * take effect.
    */
   readonly hasTcp: boolean;
-  /** Replaces the nodes' own addresses. */
+  /** The addresses to connect to instead of the nodes' own, such as a load balancer's. */
   readonly servers?: readonly ServerAddress[] | undefined;
 }
 
@@ -134,7 +134,10 @@ export class SimClient {
     this.#read({ type: "GetRequest", key: encoder.encode(key), mode: this.#readMode() }, historyId, onDone);
   }
 
-  /** `submit` and `query` bypass the history; the caller checks their results. */
+  /**
+   * Submits a store command. Like `query`, it is not recorded for the linearizability check, so the caller
+   * must check the result.
+   */
   submit(command: Uint8Array, onDone: OnDone): void {
     this.#write(submitTo({ machine: KEY_VALUE_NAME }), command, undefined, undefined, onDone);
   }
@@ -178,7 +181,10 @@ export class SimClient {
     else this.delete(randomKey());
   }
 
-  /** Both modes must be linearizable. */
+  /**
+   * Chooses at random whether the next read may be served by any node or only by the leader. Right after
+   * `prefer`, it chooses the leader. Both modes must be linearizable.
+   */
   #readMode(): "any" | "leader" {
     return !this.#isForLeader && this.#random.chance(0.4) ? "any" : "leader";
   }
@@ -240,7 +246,10 @@ export class SimClient {
     this.#process.handle(() => run(instance, onResponse, onError));
   }
 
-  /** A call reported as not applied is dropped from the history, so any visible effect is a violation. */
+  /**
+   * Records a failed call. With `hasTcp`, a call reported as not applied is dropped from the history, so any
+   * visible effect of it is a violation.
+   */
   #recordFailure(historyId: number | undefined, error: unknown): void {
     if (!(error instanceof ClientError)) {
       throw new Violation("no-crash", `client ${this.id} failed with ${error}`);
@@ -260,7 +269,10 @@ export class SimClient {
     if (isNotApplied) history.drop(historyId);
   }
 
-  /** Reconfigures the client, in case all nodes have moved or it has pinned another cluster's uid. */
+  /**
+   * Replaces the production client if the cluster's addresses or uid have changed. The old client may be
+   * stuck, because all nodes have moved or because it has pinned another cluster's uid.
+   */
   #maybeRestart(): void {
     const before = this.#instance;
     const configuration = this.#world.clientConfiguration();

@@ -30,7 +30,7 @@ import { VirtualClientPlatform } from "./library_platform.ts";
 const CLOSED_PORT = 0;
 const LOCK = "lock";
 const ELECTION = "election";
-/** Disjoint from the keys of the other workloads. */
+/** The prefix of this workload's keys, which keeps them disjoint from the keys of the other workloads. */
 const PREFIX = "w";
 const PREFIX_HEX = new TextEncoder().encode(PREFIX).toHex();
 const KEY_COUNT = 4;
@@ -38,14 +38,17 @@ const TTL_MS = { min: 1_000, max: 4_000 };
 const MAX_THINK_MS = 2_000;
 const MAX_FAULT_INTERVAL_MS = 12_000;
 const CONFIGURATION_POLL_MS = 500;
-/** Longer than any TTL. */
+/** Upper bound on the duration of a random fault from `#injectFault`. It is longer than any TTL. */
 const MAX_FAULT_MS = 5_000;
-/** Longer than a virtual timer can be late. */
+/**
+ * How long a lost lease or lock may take to abort its signal. This is longer than a simulated timer can be
+ * late.
+ */
 const SIGNAL_DELAY_MS = 50;
 
 export class CoordinationClient {
   readonly counts = { ok: 0, unknown: 0 };
-  /** That of the current process. */
+  /** The platform of the application's current process. Each restart replaces it. */
   platform: VirtualClientPlatform;
   readonly #id: number;
   readonly #world: World;
@@ -57,10 +60,15 @@ export class CoordinationClient {
   readonly #streams: Stream[] = [];
   /** What must still succeed after the faults have ended. */
   readonly #goals = new Set(["acquire the lock", "keep a lease beyond its TTL", "lead the election"]);
-  /** Tells the current process's registration from that of a killed one. */
+  /**
+   * The number of processes started so far. It distinguishes the current process's registration from that of
+   * a killed process.
+   */
   #processCount = 0;
   #watchChecker: WatchChecker | undefined;
-  /** Survives restarts, as if the application had persisted it. */
+  /**
+   * The version after which a watch can resume. It survives restarts, as if the application had persisted it.
+   */
   #resumeAfter: string | undefined;
 
   constructor(id: number, seed: number, world: World) {
@@ -147,7 +155,10 @@ export class CoordinationClient {
     }
   }
 
-  /** The promises of the killed process never settle. */
+  /**
+   * Kills the application's process and, once the cluster has a uid, starts all tasks in a new one. The
+   * promises of the killed process never settle.
+   */
   #restart(): void {
     this.platform.process.kill();
     this.platform = this.#createPlatform();
@@ -174,7 +185,10 @@ export class CoordinationClient {
     );
   }
 
-  /** Only an event can end the run. */
+  /**
+   * Fails the run with `error`. The violation is thrown from a new simulator event, because a rejected
+   * promise cannot end the run.
+   */
   #fail(error: unknown): void {
     this.#world.queue.after(0, () => {
       throw error instanceof Violation
@@ -190,7 +204,10 @@ export class CoordinationClient {
     }
   }
 
-  /** Resolves to undefined if a call fails as any may: in an outage, in a full store, or because its lease has expired. */
+  /**
+   * Resolves to the result of `call`, or to undefined if the call fails for a reason that any call may: an
+   * outage, a full store or an expired lease.
+   */
   #unlessUnavailable<Result>(call: Promise<Result>): Promise<Result | undefined> {
     return call.catch((error) => {
       const isExpected = isTransient(error) || error instanceof QuotaExceededError ||
@@ -225,7 +242,10 @@ export class CoordinationClient {
     await released;
   }
 
-  /** `lock()` waits through outages, so it may fail only at its own timeout or in a full store. */
+  /**
+   * Acquires the lock with `lock()`, or resolves to undefined on an expected failure. `lock()` waits through
+   * outages, so it may fail only at its own timeout or in a full store.
+   */
   #waitForLock(client: Client, ttlMs: number): Promise<Lock | undefined> {
     const timeoutMs = this.#random.chance(0.5) ? this.#random.pick([500, 3_000]) : undefined;
     return client.lock(LOCK, { ttlMs, timeoutMs }).catch((error) => {
@@ -248,7 +268,10 @@ export class CoordinationClient {
     await this.#hold(lock, this.#isStopping ? 0 : this.#random.next() * ttlMs);
   }
 
-  /** A leader that finishes its work or has a bug. `elect()` must pass that on, unless the leadership had ended. */
+  /**
+   * Calls `elect()` with a function that writes once and then returns or throws. `elect()` must pass on that
+   * result or error, unless the leadership had already ended.
+   */
   async #leadOnce(client: Client, ttlMs: number): Promise<void> {
     const ending = this.#random.chance(0.5) ? "done" : new Error("a bug in the leader's function");
     let hasEndedAsLeader = false;
@@ -281,7 +304,10 @@ export class CoordinationClient {
     this.#goals.delete("lead the election");
   }
 
-  /** Calls `elect()`, and checks the lock of each run. */
+  /**
+   * Calls `elect()` with `lead` as the leader's function, and checks the lock each time the client becomes
+   * the leader.
+   */
   #elect(client: Client, name: string, ttlMs: number, lead: (lock: Lock) => Promise<string>) {
     return client.elect(name, async (lock) => {
       try {
@@ -298,7 +324,10 @@ export class CoordinationClient {
     }, { ttlMs });
   }
 
-  /** Fails as applications do: with drafty's error, with that as a `cause`, or with a library's own abort error. */
+  /**
+   * Writes a key, fenced by `lock`. A failure is rethrown in one of the ways that applications do it: as
+   * drafty's error, as an error with drafty's error as its `cause`, or as another library's own abort error.
+   */
   async #writeAsLeader(client: Client, lock: Lock): Promise<void> {
     const value = this.#world.checker.store.leases.createFencedValue(lock);
     // Without the signal, the client still retries after the lock is lost, and the cluster must reject that.
@@ -315,7 +344,10 @@ export class CoordinationClient {
     }
   }
 
-  /** Delays a write until about when its lock expires. Random faults rarely hit a leader in mid-write. */
+  /**
+   * Goes offline and starts a fenced write, which is thereby delayed until about when the lock expires.
+   * Random faults rarely hit a leader in mid-write.
+   */
   async #writeWhileOffline(client: Client, lock: Lock, ttlMs: number): Promise<void> {
     this.#goOffline(Math.ceil(this.#random.between(0.5, 1.5) * ttlMs));
     const value = this.#world.checker.store.leases.createFencedValue(lock);
@@ -347,7 +379,10 @@ export class CoordinationClient {
     await revoked;
   }
 
-  /** For a claim that has just ended, before its revocation can have reached a node. */
+  /**
+   * Throws unless the signal of a lease or lock is aborted. Called as soon as the client has given up or lost
+   * the lease or lock, before a revocation can have reached a node.
+   */
   #requireAborted({ signal }: Lease | Lock): void {
     if (signal.aborted) return;
     throw new Violation(
@@ -395,7 +430,10 @@ export class CoordinationClient {
     return PREFIX + this.#random.below(KEY_COUNT);
   }
 
-  /** Sometimes checks that a new watch sees a write that is issued right after it. */
+  /**
+   * Commits a transaction on random keys. Sometimes opens a watch just before, and checks that the watch sees
+   * the write.
+   */
   async #write(client: Client): Promise<void> {
     if (this.#isStopping) return;
     const key = this.#randomKey();

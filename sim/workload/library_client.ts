@@ -103,7 +103,10 @@ export class LibraryClient {
     });
   }
 
-  /** A call reported as not applied is dropped from the history, so any visible effect is a violation. */
+  /**
+   * Runs the call for the history operation `id`, and returns whether it succeeded. A call reported as not
+   * applied is dropped from the history, so any visible effect of it is a violation.
+   */
   async #call(id: number, run: () => Promise<void>): Promise<boolean> {
     this.#inFlight++;
     try {

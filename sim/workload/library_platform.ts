@@ -7,7 +7,10 @@ import type { ByteStream, ClientPlatform, ServerAddress } from "../../src/client
 import type { ByteStream as NodeStream } from "../../src/runtime/mod.ts";
 import type { Process } from "../platform/mod.ts";
 
-/** Upper bound on the promise chain between an event and the client's reaction. */
+/**
+ * Upper bound on the length of the promise chain between an event and the client's reaction, in microtask
+ * ticks.
+ */
 const MAX_PROMISE_DEPTH = 100;
 
 export class VirtualClientPlatform implements ClientPlatform {

@@ -21,7 +21,7 @@ export class RawClient {
   readonly #newProcess: (client: number) => Process;
   readonly #streams: Streams;
   readonly #clients = new Map<number, Process>();
-  /** One for each client and port. */
+  /** The shared connections, one for each pair of client and port. */
   readonly #connections = new Map<number, Connection>();
 
   constructor(streams: Streams, newProcess: (client: number) => Process) {
@@ -30,8 +30,8 @@ export class RawClient {
   }
 
   /**
-   * With `isOpen`, the request uses its own connection and is delivered only if that is still open on
-   * arrival.
+   * Sends one request to `port`, without retries. If `isOpen` is given, the request uses a connection of its
+   * own, and is delivered only if `isOpen` returns true on arrival.
    */
   send(
     client: number,
@@ -92,7 +92,7 @@ class Connection {
   }
 }
 
-/** `bytes` must consist of whole frames. */
+/** Decodes the packets in `bytes`, which must consist of whole frames. */
 export function decodePackets(bytes: Uint8Array): Iterable<Packet> {
   const reader = new PacketReader({ copiesPackets: true });
   reader.push(bytes);

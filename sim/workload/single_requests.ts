@@ -8,7 +8,7 @@ import type { ClientRequest, ClientResponse, ReadMode } from "../../packraft/mod
 import type { NodeId } from "../../src/raft/mod.ts";
 import type { World } from "../world.ts";
 
-/** High enough not to collide with regular client ids. */
+/** The client id of the first single request. It is high enough not to collide with regular client ids. */
 const FIRST_CLIENT = 1_000;
 
 const encoder = new TextEncoder();
@@ -18,12 +18,15 @@ const decoder = new TextDecoder();
 export class SingleRequest {
   readonly request: ClientRequest;
   readonly client: number;
-  /** Undefined if the linearizability check does not model the request. */
+  /**
+   * The request's operation id in the client history. Undefined if the linearizability check does not model
+   * the request.
+   */
   readonly historyId: number | undefined;
   /** The latest response of any kind. */
   response: ClientResponse | "refused" | undefined;
   responseCount = 0;
-  /** Whether it succeeded. Redirects and errors leave this false. */
+  /** Whether the request has succeeded. Redirects and errors leave this false. */
   isDone = false;
   /** The value that a read returned. */
   value: string | undefined;
@@ -51,7 +54,7 @@ export class SingleRequests {
     return this.#all.length - this.doneCount;
   }
 
-  /** Each write gets its own session, shared only with its retries. */
+  /** Sends a put to `node`. Each write gets its own session, shared only with its retries. */
   put(key: string, value: string, node: NodeId): SingleRequest {
     const client = this.#nextClient();
     const historyId = this.#world.history.invoke({ client, key, kind: "put", input: value });

@@ -27,7 +27,10 @@ import { MAX_WALL_SKEW_MS, type Random, SIM_EPOCH_MS } from "../platform/mod.ts"
 import { type StoreChecker, WatchChecker } from "../checkers/store_checker.ts";
 import type { ModelChange } from "../checkers/store_model.ts";
 
-/** Few keys, for contention. Disjoint from the keys of the single-key clients. */
+/**
+ * The keys that these clients' mutations name. There are few, to cause contention, and they are disjoint from
+ * the keys of the single-key clients.
+ */
 const KEYS = ["s0", "s1", "s2", "s3"];
 const DATABASES = ["", "db"];
 const FIRST_KEY = "s", LAST_KEY = "t";
@@ -197,7 +200,7 @@ export class StoreClient {
     database === this.#database && key >= encoder.encode(FIRST_KEY).toHex() &&
     key < encoder.encode(LAST_KEY).toHex();
 
-  /** Reads first to get the version to watch from. */
+  /** Starts a new watch, after a read that supplies the version to watch from. */
   #readToWatch(): void {
     this.#read(this.#randomRanges(), (index) => {
       if (index === undefined) return this.#later(() => this.#readToWatch());

@@ -28,7 +28,8 @@ function hasEnded({ recording, player }) {
 }
 
 /**
- * A lesson offers its controls from its last caption, which invites the user to try them.
+ * Whether a group of controls is available now. Unless all controls are shown, a lesson offers its own only
+ * from its last caption, which invites the user to try them, or once the user has intervened.
  *
  * @param {View} view @param {Part} part
  */

@@ -15,9 +15,12 @@ const NODE_RADIUS = 27;
 const TIMER_RADIUS = 34;
 /** Messages start and end this far from a node's centre. */
 const CLEARANCE = 46;
-/** Separates the two directions of a link. */
+/** How far messages are drawn to the side of their link, which separates the two directions. */
 const LANE_OFFSET = 9;
-/** Where a cut is drawn. Off centre, because the diagonals of an even ring cross there. */
+/**
+ * How far along a link its cut is drawn, as a fraction. It is off centre, because the diagonals of a ring
+ * with an even number of nodes cross at the centre.
+ */
 const CUT_FRACTION = 0.42;
 const CROSS = "M-5 -5L5 5M-5 5L5 -5";
 

@@ -102,7 +102,8 @@ function sourcePopover(source, hasBug) {
 }
 
 /**
- * Narrates a partition in the sandbox, and leads on from there to a bug.
+ * Returns the sandbox's guide text for the current frame, if any. The text explains a partition or a
+ * violation, and suggests what to try next, up to switching on a bug.
  *
  * @param {View} view
  */
@@ -141,8 +142,9 @@ function reveal(element) {
 }
 
 /**
- * The latest violation, or the wrong decision if the playhead is on one. The cause is taken to be the last wrong
- * decision up to the first violation.
+ * A banner that shows the latest invariant violation, and the bug's wrong decision if playback is paused on
+ * one. It offers to go back to the cause, which is taken to be the last wrong decision up to the first
+ * violation.
  *
  * @param {View} view
  */

@@ -21,7 +21,7 @@ import {
 /** @import { View } from "./widgets.js" */
 
 const MIN_COLUMNS = 5;
-/** Longer logs show only the terms. */
+/** The longest log whose cells are labelled with their contents. Longer logs show only the terms. */
 const MAX_LABELLED_COLUMNS = 10;
 const MAX_COLUMNS = 40;
 const MAX_EVENTS = 50;

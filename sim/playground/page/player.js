@@ -7,9 +7,12 @@
 
 /** Simulated time to record beyond the playhead. */
 const LOOKAHEAD_MS = 4_000;
-/** Limits the jump after the tab was hidden. */
+/**
+ * The most real time that one animation frame may account for, which limits the jump after the tab was
+ * hidden.
+ */
 const MAX_TICK_MS = 100;
-/** Browsers limit how often the address may change. */
+/** The debounce delay for updating the address bar. Browsers limit how often the address may change. */
 const ADDRESS_DELAY_MS = 200;
 
 export class Player {
@@ -18,9 +21,9 @@ export class Player {
   error = "";
   nowMs = 0;
   isPlaying = false;
-  /** Relative to real time. */
+  /** The playback speed, as simulated time per unit of real time. */
   speed = 0.05;
-  /** The link's parameters, without the playhead. */
+  /** The parameters in the page's URL fragment, which determine the run. The playhead, `t`, is left out. */
   link = new URLSearchParams();
   /** How many links were opened, which lets the views reset their state. */
   openCount = 0;
@@ -46,7 +49,10 @@ export class Player {
     return new URL(`#${new URLSearchParams([...this.link, ["t", `${this.nowMs}`]])}`, location.href).href;
   }
 
-  /** When a command would take effect: after everything that is on the screen. */
+  /**
+   * The simulated time at which a user's command would take effect: just after everything that is on the
+   * screen.
+   */
   get commandMs() {
     return Math.floor(this.nowMs) + 1;
   }
@@ -151,7 +157,8 @@ export class Player {
   }
 
   /**
-   * Never resolves if the request fails or a later one supersedes it.
+   * Asks the worker to record the run up to `untilMs`, and stores the recording. Never resolves if the
+   * request fails or a later one supersedes it.
    *
    * @param {number} untilMs
    * @returns {Promise<Recording>}

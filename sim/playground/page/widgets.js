@@ -69,7 +69,8 @@ export function messageClass({ kind, isAccepted }) {
 }
 
 /**
- * A selection outlives its recording, and after an action in the past its id may belong to another message.
+ * Whether this is the selected message. The id alone is not enough: a selection outlives its recording, and
+ * once the user has changed the past, the same id may belong to another message.
  *
  * @param {Message} message @param {Selection} selection
  */
