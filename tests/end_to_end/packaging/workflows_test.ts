@@ -53,7 +53,7 @@ testOnProcesses(
 async function runCi(stubs: Record<string, string>, variables: Record<string, string> = {}) {
   const bin = await Deno.makeTempDir();
   try {
-    for (const [name, command] of Object.entries({ npx: "true", ...stubs })) {
+    for (const [name, command] of Object.entries({ npx: "true", unshare: "true", ...stubs })) {
       await Deno.writeTextFile(`${bin}/${name}`, `#!/bin/sh\n${command}`, { mode: 0o755 });
     }
     const script = `
@@ -88,4 +88,5 @@ testOnProcesses("the CI workflow fails unless the validators are installed", asy
     for name in actionlint docker-compose kube-apiserver kubeadm kubectl; do cp "$TMPDIR/npx" "$bin/$name"; done`;
   const { code, out } = await runCi({ micromamba: install }, required);
   assertEquals(code, 0, out);
+  assertEquals((await runCi({ micromamba: install, unshare: "false" }, required)).code, 1);
 });
