@@ -4,7 +4,7 @@
  * @module
  */
 import { formatCertificateIdentity, parseCertificateIdentity } from "../../../packraft/mod.ts";
-import { isBytes, RequestError, validateOptions } from "../../calls/mod.ts";
+import { describeKind, isBytes, RequestError, validateOptions } from "../../calls/mod.ts";
 import { type ClientPlatform, type TlsOptions, withConnect } from "./platform.ts";
 import { type CredentialProvider, keepLastValid } from "./credential_provider.ts";
 import { HandshakeError, parseKeyPair } from "./node_socket.ts";
@@ -83,11 +83,14 @@ export function checkedTls(tls: TlsOptions | undefined): TlsOptions<string> | un
 
 /** Decodes and checks the option `tls[name]`. The errors never quote it, because it may be a private key. */
 function toPemText(name: string, pem: unknown): string {
-  const text = isBytes(pem) ? new TextDecoder().decode(pem) : pem;
-  if (typeof text === "string" && text.includes("-----BEGIN ")) return text;
+  if (typeof pem !== "string" && !isBytes(pem)) {
+    throw new RequestError(`tls.${name} must be one PEM string or Uint8Array, got ${describeKind(pem)}`);
+  }
+  const text = typeof pem === "string" ? pem : new TextDecoder().decode(pem);
+  if (text.includes("-----BEGIN ")) return text;
   throw new RequestError(
-    isBytes(pem)
-      ? `tls.${name} has ${pem.length} bytes that are not PEM; pass a file with a "-----BEGIN" line, not DER`
-      : `tls.${name} must be PEM, as a string or bytes; pass the file's contents, not its path`,
+    typeof pem === "string"
+      ? `tls.${name} must be PEM, as a string or bytes; pass the file's contents, not its path`
+      : `tls.${name} has ${pem.length} bytes that are not PEM; pass a file with a "-----BEGIN" line, not DER`,
   );
 }
