@@ -151,6 +151,6 @@ export const MAX_HISTORIES = 16;
 export const MAX_TRANSACTION_STEPS = 768;
 /**
  * How many times, on average, the range comparisons of a transaction with writes may visit each key that they
- * cover. The limit applies only to large ranges, and exceeding it fails with `tooExpensive`.
+ * cover. Exceeding it fails with `tooExpensive`, unless there are at most 10,000 visits in total.
  */
 export const MAX_COMPARISONS_PER_KEY = 4;

@@ -24,8 +24,8 @@ interface RecoveryTarget {
   /** The index that the damaged node's log must reach again. */
   readonly lastIndex: number;
   /**
-   * The simulated time until which the node stays damaged, because a delayed notice of its data loss may
-   * still arrive.
+   * The node counts as damaged at least until this simulated time. Until then, a leader's `IncarnationNotice`
+   * that the node has lost entries may still be in flight, and would force it to rejoin.
    */
   readonly untilMs: number;
 }

@@ -65,8 +65,8 @@ export class StoreChecker {
   readonly #quotaBytes = new Map<number, number>();
 
   /**
-   * The highest log index whose effect a client has seen in a checked response. A request that starts now
-   * must observe all entries up to this index.
+   * The highest log index whose effect a client has seen in the response to a checked command or read. Watch
+   * events don't count. A request that starts now must observe all entries up to this index.
    */
   get acknowledgedUpTo(): number {
     return this.#acknowledgedUpTo;

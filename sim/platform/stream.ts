@@ -42,8 +42,8 @@ export class Stream implements ByteStream {
    */
   bufferBytes = Infinity;
   /**
-   * Called when a write from this end arrives over an unreliable connection. If it returns false, the write
-   * is discarded.
+   * Called when a write from this end arrives over an unreliable connection that this end opened. If it
+   * returns false, the write is discarded.
    */
   shouldDeliver: () => boolean = () => true;
   readonly process: Process;

@@ -176,7 +176,7 @@ class SlowRun {
   }
 
   /**
-   * Hangs the disks of all healthy members for a while, and checks that replicated time stands still. No
+   * Hangs the disks of all healthy members for a while, and checks that replicated time soon stops. No
    * client can renew a lease while nothing commits, so that period must not count.
    */
   #hangAllDisks(): void {

@@ -1,6 +1,6 @@
 /**
- * The APIs that clients speak (packraft, etcd, KV Connect, JSON and the dashboard): each parses, calls and
- * encodes.
+ * The client-facing APIs: packraft, etcd, KV Connect, JSON and the dashboard. Each parses requests, calls the
+ * node, and encodes the results.
  *
  * @module
  */

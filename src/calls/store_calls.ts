@@ -59,7 +59,7 @@ export interface SubmitOptions extends CallOptions {
   readonly urgent?: boolean;
   /**
    * A 16-byte client id for a session of which this is the only write. Any client with the same identity can
-   * then retry the write with this id, and it is applied only once.
+   * then retry the write with this id. Retries are deduplicated until the cluster evicts the session.
    */
   readonly requestId?: Uint8Array | undefined;
 }

@@ -7,11 +7,11 @@
  * @module
  */
 
-/** The prefix of every access token, which lets secret scanners recognize leaked tokens. */
+/** The prefix of the access tokens that drafty generates. It lets secret scanners recognize leaked ones. */
 export const TOKEN_PREFIX = "drafty_";
 
 /**
- * The regular expression for an access token: the prefix and 32 random bytes in base64url. Requiring a
+ * The regular expression for a generated token: the prefix and 32 random bytes in base64url. Requiring a
  * capital letter excludes typical directory and cluster names.
  */
 const TOKEN = `${TOKEN_PREFIX}(?=[\\w-]*[A-Z])[\\w-]{43}`;

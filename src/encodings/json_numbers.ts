@@ -25,8 +25,8 @@ interface Level {
 }
 
 /**
- * Describes the first number that `JSON.parse` would change: an integer that would get other digits, or a
- * number that would overflow. Returns undefined if there is none. The caller appends advice on how to fix it.
+ * Describes the first integer to which `JSON.parse` would give other digits, or number that would overflow.
+ * Returns undefined if there is none. The caller appends advice on how to fix it.
  *
  * @param json valid JSON
  * @returns for example "the number 9007199254740993 at users[0].id would become 9007199254740992"

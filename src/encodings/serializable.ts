@@ -117,9 +117,9 @@ class Copier {
   }
 
   /**
-   * Returns what to serialize for a built-in type that V8's format supports, such as a Map or a Date, or
-   * undefined for any other object. It uses type tags, since an object from another realm, such as a test
-   * runner's sandbox, fails `instanceof`.
+   * Returns what to serialize for a built-in object that V8's format preserves fully, such as a plain Map or
+   * Date, or undefined for any other object. It uses type tags, since an object from another realm, such as a
+   * test runner's sandbox, fails `instanceof`.
    */
   #copyBuiltIn(object: object): object | undefined {
     const type = getTypeTag(object);

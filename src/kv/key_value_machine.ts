@@ -460,8 +460,8 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /**
-   * Frees the copies of trimmed history that no reader on this node needs any more. See
-   * `ReplicatedState.releaseRetained`.
+   * Frees the copies of trimmed history that no reader on this node needs any more, or that exceed the memory
+   * limit. See `ReplicatedState.releaseRetained`.
    */
   releaseRetained(nowMs: number): void {
     if (!this.slicer.isPaused) this.#historyReaders.sweep(this.#state.histories.inUse, nowMs);

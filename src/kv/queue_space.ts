@@ -161,10 +161,7 @@ export class QueueUsage {
   }
 }
 
-/**
- * How many bytes a stored message may still grow by when it is claimed or fails, out of
- * `MESSAGE_HEADROOM_BYTES`.
- */
+/** How much of the `MESSAGE_HEADROOM_BYTES` set aside for a stored message is still unused. */
 function measureHeadroom(value: Uint8Array, hasExpiry: boolean): number {
   return Math.max(0, DELIVERIES_BYTES - measureDeliveries(value)) + (hasExpiry ? 0 : EXPIRY_OVERHEAD_BYTES);
 }

@@ -111,8 +111,9 @@ function findOne(store: EntryStore, { from, select }: Range, now: StoreTime): Fo
 }
 
 /**
- * Reads a range without a read view. Returns undefined if the result would exceed `maxCount` or `maxBytes`,
- * or if expired keys might have to be skipped.
+ * Reads a range without a read view. Returns undefined if expired keys might have to be skipped, if the
+ * result has more than `maxCount` entries, or if it is already clear that it cannot fit in `maxBytes`. The
+ * caller must still check the encoded size.
  */
 function findSome(
   store: EntryStore,

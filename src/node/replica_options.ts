@@ -14,8 +14,9 @@ import type { NodeOptions } from "./node_options.ts";
 
 const MAX_PENDING_REQUESTS = 65_536;
 /**
- * How many write batches a leader keeps in flight on a fast network. One batch replicates while the next is
- * assembled; more would only mean smaller batches and more fsyncs and messages.
+ * With this many write batches in flight on a fast network, a leader holds back the next unless it is full.
+ * One batch replicates while the next is assembled; more would only mean smaller batches and more fsyncs and
+ * messages.
  */
 const MAX_UNCOMMITTED_BATCHES = 2;
 const MAX_APPEND_BYTES = 1024 * 1024;

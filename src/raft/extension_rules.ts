@@ -48,8 +48,8 @@ const EXTENSION_RULES = {
 
   /**
    * Whether a learner has caught up: it has replicated the log up to `upTo`, the target of its current
-   * catch-up pass, and that pass took at most an election timeout. Promoting it then delays commits by less
-   * than an election would (thesis, 4.2.1).
+   * catch-up pass, and that pass took at most an election timeout, to which the caller adds an allowance for
+   * latency. Promoting it then delays commits by less than an election would (thesis, 4.2.1).
    */
   isCaughtUp: (matchIndex: number, upTo: number, passMs: number, electionTimeoutMinMs: number): boolean =>
     matchIndex >= upTo && passMs <= electionTimeoutMinMs,

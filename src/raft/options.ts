@@ -24,8 +24,8 @@ export interface RaftOptions {
   /** Maximum entry data per AppendEntriesRequest. A single entry may exceed it. */
   readonly maxAppendBytes: number;
   /**
-   * How many bytes of the entries that a snapshot covers stay in the log, so that slow followers can catch up
-   * without the snapshot.
+   * Up to this many bytes of the entries that a snapshot covers stay in the log, so that slow followers can
+   * catch up without the snapshot. A snapshot transfer in progress may keep more.
    */
   readonly keptLogBytes: number;
   /** Memory budget for entries that are durable and applied. Unlimited by default. */

@@ -76,10 +76,7 @@ export class Outbox {
     return this.#recordedCommit;
   }
 
-  /**
-   * Whether anything other than AppendEntries responses is waiting for the disk, such as a term, a vote or a
-   * snapshot response.
-   */
+  /** Whether a term, a vote or any message other than an AppendEntries response is waiting for the disk. */
   get isWriteUrgent(): boolean {
     return this.#hardStateSequence > this.#durableSequence ||
       this.#deferred.some(({ outgoing }) => outgoing.message.type !== "AppendEntriesResponse");

@@ -26,8 +26,8 @@ const SLOW_NETWORK_MS = 4;
  */
 export const MAX_OPEN_BATCHES = 16;
 /**
- * On a slow network, batches are spaced so that at most this many start per network round trip. It is below
- * `MAX_OPEN_BATCHES`, because a batch of writes stays open for a round trip plus an fsync.
+ * On a slow network, batches are spaced so that up to about this many start per network round trip. It is
+ * below `MAX_OPEN_BATCHES`, because a batch of writes stays open for a round trip plus an fsync.
  */
 const BATCHES_PER_ROUND_TRIP = 12;
 const MIN_SPACING_MS = 2;

@@ -91,7 +91,7 @@ export interface Leader {
   digestIndex: number;
   /**
    * The index that becomes `digestIndex` at the next heartbeat. It is normally the leader's `lastApplied` at
-   * the latest heartbeat, which followers should have applied by then.
+   * the latest heartbeat, which followers should have applied by the next one.
    */
   nextDigestIndex: number;
 }
@@ -159,7 +159,10 @@ export interface Rejoining {
   retryDueMs: number;
   /** The leader that reports another active incarnation of this node, and since when. */
   duplicate: { readonly reportedBy: NodeId; readonly term: number; readonly sinceMs: number } | undefined;
-  /** Since when the responses have shown that no quorum has a usable log. */
+  /**
+   * When the peers' `RejoinResponse`s first showed that no quorum has an intact or restored log. Undefined
+   * before that, and again once they show such a quorum.
+   */
   noQuorumSinceMs: number | undefined;
   /** The last emitted event of each kind, as JSON, so that repeats can be suppressed. */
   readonly emitted: Map<RaftEvent["kind"], string>;

@@ -207,9 +207,9 @@ export function prepareStagingPath(fileSystem: FileSystem, path: string): string
 }
 
 /**
- * Scans a directory that an earlier recovery attempt left, and throws if `path` is anything else, such as an
- * operator's backup that happens to have a staging name. An earlier attempt leaves at most an empty first
- * segment and a snapshot beyond the skipped entries.
+ * Scans a directory that an earlier recovery attempt left, and throws if `path` looks like anything else,
+ * such as an operator's backup that happens to have a staging name. An earlier attempt leaves at most an
+ * empty first segment and a snapshot beyond the skipped entries.
  */
 function scanLeftover(fileSystem: FileSystem, path: string): DirectoryScan {
   if (fileSystem.kindOf(path) === "directory") {

@@ -34,8 +34,8 @@ const SWEEP_MS = 20;
  */
 const MAX_OPEN_BARRIERS = 2 * MAX_OPEN_BATCHES;
 /**
- * How long a follower waits to apply a committed write before it acknowledges the write anyway, by
- * `Keyspace`. This matters on a node that lags, because of its disk for example.
+ * The longest that a follower with a leader waits to apply a committed write before it acknowledges the write
+ * anyway, by `Keyspace`. This matters on a node that lags, because of its disk for example.
  */
 const MAX_APPLY_WAIT_MS = { etcd: 500, other: 40 };
 /**
@@ -156,8 +156,8 @@ export class ReplicaReader {
   }
 
   /**
-   * Resolves once a leader is known. It waits through an election, but also resolves if this node gives up on
-   * finding a leader (`hasLostLeader`), or if the caller has hung up.
+   * Resolves once a leader is known. It waits through an election, but also resolves if this node has had no
+   * leader for longer than an election takes (`hasLostLeader`), or if the caller may have left.
    */
   whenLeaderKnown(timeoutMs: number, presence?: Presence): Promise<void> {
     const isReady = () =>

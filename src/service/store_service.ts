@@ -64,8 +64,8 @@ export class StoreService extends StoreCalls {
   readonly #closing = new AbortController();
   readonly #timeoutMs: number;
   /**
-   * The identity's deduplication session. It bounds the writes in flight, so that the cluster still has the
-   * result of any write that is retried.
+   * This service's current deduplication session, used for writes without a `requestId`. It bounds the writes
+   * in flight, so that the cluster still has the result of any write that is retried.
    */
   #window: WriteWindow;
 

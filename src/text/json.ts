@@ -52,7 +52,7 @@ type JsonField<Name, T> = Name extends "leader" ? T | null
 
 /**
  * Converts an internal value to the JSON conventions of drafty's output, recursively: snake_case keys and
- * enum values, `node` for `id`, and null where 0 means none.
+ * enum values, `node` for `id`, and null for 0 in the `NONE_AT_ZERO` fields.
  */
 export function toJsonValue(value: unknown): unknown {
   if (value instanceof Uint8Array) return bytesToJson(value);

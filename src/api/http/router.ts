@@ -90,7 +90,7 @@ export class HttpRouter implements HttpService {
   }
 
   /**
-   * Checks the caller's role, runs the route's handler and audits the response. It returns synchronously if
+   * Checks the caller's role, runs the route's handler and audits denied access. It returns synchronously if
    * the handler does, so that the response's memory is charged before the next request starts.
    */
   #handleRoute(route: Route, request: HttpRequest): HttpResponse | Promise<HttpResponse> {

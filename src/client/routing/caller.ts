@@ -212,9 +212,9 @@ export class Caller {
   }
 
   /**
-   * Starts a call with retries. The first attempt goes to `chosen` if given, otherwise to the known leader if
-   * the request prefers the leader. Failing that, it goes to the first server in the usual order, or to one
-   * that has responded to a ping.
+   * Starts a call with retries. The first attempt goes to `chosen` if given, or else to the known leader if
+   * the request prefers the leader. Otherwise `ServerOrder` picks the server, unless the call needs a probe
+   * (`isNeededFor`): then it first waits for a server to respond to a ping.
    */
   #startRetrying(call: Call, chosen?: ServerAddress): void {
     const { search } = this.#shared;

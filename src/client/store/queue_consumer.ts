@@ -91,8 +91,8 @@ const DEFAULT_SHUTDOWN_TIMEOUT_MS = 7_000;
  */
 const WIND_DOWN_MS = 2_000;
 /**
- * The longest that a stopping consumer waits for the cluster to confirm its last command. Without this limit,
- * a consumer without jobs would spend its whole shutdown timeout, which may be minutes, on an outage.
+ * The longest that a stopping consumer without jobs waits for the cluster to confirm its last command.
+ * Otherwise it would spend its whole shutdown timeout, which may be minutes, on an outage.
  */
 const MAX_LAST_COMMAND_MS = 5_000;
 /**
@@ -212,7 +212,7 @@ export class QueueConsumer<T> {
   /** The result of the last command, if the messages that it claimed have not been added to `#held` yet. */
   #unread: QueueCommandResult | undefined;
   /**
-   * The latest store version at which the queue was seen to have ready messages. The queue is assumed to have
+   * The latest store version at which the queue may have had ready messages. The queue is assumed to have
    * some unless `#emptyVersion` is greater.
    */
   #readyVersion = 0;
@@ -426,8 +426,9 @@ export class QueueConsumer<T> {
   }
 
   /**
-   * Decides how many messages the next command claims, and whether it may claim a suspect: a message that may
-   * be crashing its workers. A suspect runs alone, so that if the process dies, no other message is blamed.
+   * Decides how many messages the next command may claim, and whether it may claim a suspect: a message that
+   * may be crashing its workers. A suspect runs alone, within the limit of `ISOLATION_MS` or
+   * `LAST_ISOLATION_MS`, so that if the process dies, no other message is blamed.
    */
   #planClaim(): { limit: number; acceptsSuspect: boolean } {
     const { concurrency = DEFAULT_CONCURRENCY } = this.#options;

@@ -335,9 +335,9 @@ export class Timeouts {
   }
 
   /**
-   * Postpones the expiry of requests while the connection is still opening, or the node is alive or is
-   * responding to earlier requests. Retrying at a node that makes progress would duplicate work, and lengthen
-   * its queue until every request timed out.
+   * Postpones the expiry of requests, within their limits, while the connection is still opening, or the node
+   * is alive or is responding to earlier requests. Retrying at a node that makes progress would duplicate
+   * work, and lengthen its queue until every request timed out.
    */
   #allowForProgress(requests: readonly TimedRequest[]): void {
     for (const request of requests) {

@@ -41,9 +41,9 @@ export function explainNotReady(report: NodeReport): string | undefined {
 }
 
 /**
- * Returns why a node is not ready if it has not caught up since it started, or else undefined. `isAgeKnown`
- * shows that it has: a node knows its staleness bound once it has applied every write that was acknowledged
- * before it started.
+ * Returns why a node is not ready if it has not caught up since it started, or else undefined. A node has
+ * caught up if `isAgeKnown`, which becomes true once it has applied every write acknowledged before it
+ * started, or if it is a leader that has applied its whole log.
  */
 function explainCatchUp(
   { node, role, isAgeKnown, lastApplied, lastLogIndex }: NodeReport,

@@ -165,8 +165,8 @@ export class Leases {
   /**
    * After an election, extends the leases that have an alias (etcd's leases), so that their clients have time
    * to find the new leader. A lease gets a whole TTL plus the length of the outage, because the clients'
-   * backoff grows with the outage, up to `MAX_GRACE_MS`. This grace period never starts after the original
-   * expiry, so elections cannot keep an abandoned lease alive.
+   * backoff grows with the outage. This grace period is at most `MAX_GRACE_MS`, and never starts after the
+   * original expiry, so elections cannot keep an abandoned lease alive.
    *
    * @param before the time of the last entry before the election
    */

@@ -214,8 +214,9 @@ export class ChangeLog {
   }
 
   /**
-   * Returns the size in bytes of the largest buffered version whose changes span several chunks, or 0. Must
-   * be called for each new chunk.
+   * Tracks the versions whose changes span several chunks, and returns the size in bytes of the largest, or
+   * 0. When that version leaves the buffer, tracking restarts from the newest. Must be called for each new
+   * chunk.
    */
   #measureLargestVersion(version: number, chunkBytes: number): number {
     if (version !== this.#last?.version) this.#newest = { version: 0, sizeBytes: 0 };

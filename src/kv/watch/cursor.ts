@@ -52,8 +52,8 @@ export interface ChangeSource<Change extends LoggedChange = LoggedChange> {
 
 /**
  * Why a cursor has no change to return. "paused" asks the caller to yield and call again. "idle" means that
- * the cursor has caught up, and the next change calls its `wake`. "compacted" means that changes it needs are
- * gone.
+ * the cursor has caught up, and the next matching change calls its `wake`. "compacted" means that changes it
+ * may need are gone.
  */
 export type Stop = "paused" | "idle" | "compacted";
 

@@ -34,8 +34,8 @@ const RANGE_BYTES = 1_024;
 const MANY_WATCHERS = 1_000;
 
 /**
- * Throws for a watch on the queue database that covers more than the keys that wake consumers. Such a watch
- * would silently miss changes, because `DatabaseChanges` does not record them.
+ * Throws for a watch on the queue database, unless it lists only single keys that wake consumers. Any other
+ * watch could silently miss changes, because `DatabaseChanges` does not record them.
  */
 export function checkWatchable({ database, keys, ranges }: Watch): void {
   if (database !== QUEUE_DATABASE) return;
@@ -227,8 +227,8 @@ class BufferSource implements ChangeSource<Change> {
   readonly logName = "buffer";
   compactedVersion = 0;
   /**
-   * Whether the watch has missed changes, because it started at a version older than the watch buffer or a
-   * snapshot install skipped them.
+   * Whether the watch may have missed changes, because it started at a version older than the watch buffer or
+   * a snapshot install skipped them.
    */
   #isCompacted = false;
 

@@ -20,9 +20,9 @@ import { validateFields } from "./fields.ts";
 /** Memory of an open request, excluding its fields and bodies. */
 const EXCHANGE_BYTES = 2 * 1024;
 /**
- * How far HTTP requests may overdraw their share of a memory pool before they are rejected, as a multiple of
- * the share's capacity. Some overdraft is unavoidable, because clients may use the flow-control windows that
- * they had before backpressure began.
+ * How far HTTP requests may overdraw their share of a memory pool before they can be rejected, as a multiple
+ * of the share's capacity. Some overdraft is unavoidable, because clients may use the flow-control windows
+ * that they had before backpressure began.
  */
 export const MAX_OVERDRAFT_RATIO = 2;
 /** What a connection may buffer even if its pool is overdrawn. */

@@ -121,8 +121,8 @@ export interface HttpResponse {
    */
   readonly body?: string | Uint8Array | ByteParts | AsyncIterable<Uint8Array>;
   /**
-   * Whether a streamed body ends by itself, unlike a watch. If so, it is sent to its end despite a half-close
-   * or shutdown, like a body that is not streamed.
+   * Whether a streamed body ends by itself, unlike a watch. If so, sending continues after a half-close and
+   * during a shutdown's grace period, as for a body that is not streamed.
    */
   readonly isFinite?: boolean;
   /**

@@ -17,8 +17,9 @@ import { PREFACE } from "./http2_frames.ts";
  */
 const HTTP2_PREFIX = PREFACE.subarray(0, 3);
 /**
- * How long after its last write a connection is protected from eviction. A client that was just served may be
- * sending its next request, and if the connection closed, it could not tell whether that request was applied.
+ * How long after its last write an idle connection that holds a slot is protected from eviction. A client
+ * that was just served may be sending its next request, and if the connection closed, it could not tell
+ * whether that request was applied.
  */
 const REUSE_GRACE_MS = 1_000;
 

@@ -219,8 +219,8 @@ const SNAPSHOT_EVENTS = {
 } as const;
 
 /**
- * The number of requests that a response counts as served. A redirect counts as none, and neither do the puts
- * of a batch that had no effect: the client sends those again, and they are counted then.
+ * The number of requests that a response counts as served. A redirect does not count, nor does a batched put
+ * that had no effect: the client sends those again, and they are counted then.
  */
 function countServed(response: ClientResponse | undefined): number {
   if (response?.type === "RedirectResponse") return 0;

@@ -18,8 +18,8 @@ const DEFAULT_RANGE = "10000-30000";
 const BLOCKED_PORT = 10_080;
 
 /**
- * The port after the last one that the previous search tried. The next search continues there, because ports
- * that were just returned may not be bound yet, and so still look free.
+ * The port after the last one that the previous search tried. The next search usually continues there,
+ * because ports that were just returned may not be bound yet, and so still look free.
  */
 let nextPort: number | undefined;
 

@@ -3,12 +3,15 @@
  *
  * A reader that holds memory and reads nothing is evicted after the frame timeout if it makes others wait,
  * and after its own `maxStallMs` otherwise. That alone is too slow when 600 watchers vanish together: each
- * sweep evicts a few dozen, and the next few dozen take their memory. So a token's share is divided:
+ * sweep evicts a few dozen, and the next few dozen take their memory. So each token's share of the
+ * pool (`pool.ts`) is divided:
  *
- * - Large responses are produced only while half of it is free, not counting most events.
+ * - Large responses are produced only while half of the share is free. Memory held by events counts as free
+ *   here, up to 3/8 of the share.
  * - Large events are produced only while events hold at most a quarter. Beyond that they wait in one queue,
  *   whatever their API, and each stream may have only one small message unsent.
- * - An event of medium size may overtake that queue. Such events hold at most another eighth.
+ * - An event of up to `Share.maxOvertakingBytes` may overtake that queue. Such events hold at most another
+ *   eighth.
  * - The rest is for those small messages, and for small responses.
  *
  * @module

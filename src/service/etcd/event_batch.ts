@@ -88,8 +88,9 @@ export class EventBatch<Event extends { readonly length: number }> {
   }
 
   /**
-   * Keeps the batch's changes readable until `finish` or `discard`. Call it before yielding, because the
-   * cursor has moved on and no longer keeps those changes from being trimmed.
+   * Keeps the batch's changes readable until `finish` or `discard`, within the node's memory limit for
+   * retained changes. Call it before yielding, because the cursor has moved on and no longer keeps those
+   * changes from being trimmed.
    */
   retain(): void {
     const [first] = this.#fragments;

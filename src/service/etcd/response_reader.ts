@@ -27,8 +27,8 @@ import type { PendingRead } from "./transaction.ts";
 import type { Presence } from "../requests/mod.ts";
 
 /**
- * The most bytes of entries that a response holds in memory until it is sent. A range that does not fit is
- * read while the response is being sent.
+ * The most bytes of entries that a response with a streamer holds in memory until it is sent. A range that
+ * does not fit is read while the response is being sent.
  */
 const MAX_INLINE_BYTES = 15 * 1024;
 /**
@@ -59,7 +59,7 @@ export interface EntryStreamer<Kv> {
 export interface EtcdOptions<Kv> {
   readonly timeoutMs?: number;
   readonly presence?: Presence;
-  /** Acquired before a large result is held in memory. The caller releases it. */
+  /** Acquired before a large range is sorted in memory. The caller releases it. */
   readonly permit?: ResponsePermit;
   /**
    * Sends large results without holding them in memory. Without a streamer, the whole response is built in

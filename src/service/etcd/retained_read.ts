@@ -44,7 +44,7 @@ export class ReadSize {
 
 /**
  * A read of etcd's history that proceeds in slices, and keeps the changes that it needs available on this
- * node. It must be disposed.
+ * node, within a memory limit. It must be disposed.
  */
 export class RetainedRead<Item> implements Disposable {
   readonly size: ReadSize;

@@ -289,9 +289,9 @@ export class EtcdService<Kv> {
   }
 
   /**
-   * The key ranges that the caller may write, for a command's `writable` field, which authorizes the use of
-   * leases without an owner. To keep the log small, the list is empty if all the leases in `uses` are known
-   * to have owners.
+   * Up to `MAX_WATCHED` of the key ranges that the caller may write, for a command's `writable` field, which
+   * authorizes the use of leases without an owner. To keep the log small, the list is empty if all the leases
+   * in `uses` are known to have owners.
    */
   #claimRanges(uses: readonly { readonly lease: bigint }[]): KeyRange[] {
     const isNeeded = uses.some(({ lease }) => lease !== 0n && !this.#store.machine.hasLeaseOwner(lease));
@@ -299,8 +299,9 @@ export class EtcdService<Kv> {
   }
 
   /**
-   * Calls `visit` for each report on the lease `alias`, or on all of etcd's leases if that is 0, decoding a
-   * page at a time. Resolves to the database's revision.
+   * Queries the lease whose etcd id is `alias`, with its keys in `ranges`, or all of etcd's leases if `alias`
+   * is 0. Calls `visit` for each `AliasReport`, decoding a page at a time; a lease with many keys spans
+   * several reports. Resolves to the database's revision.
    */
   async #visitLeases(
     alias: bigint,

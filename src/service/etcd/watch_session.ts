@@ -141,8 +141,9 @@ export class WatchSession<Event extends { readonly length: number }> {
   }
 
   /**
-   * Queues a progress response for the whole stream. Clients resume every watch from the response's revision,
-   * so that revision must match exactly the events that they have received.
+   * Queues a progress response for the whole stream, unless a watch starts at a future revision. Clients
+   * resume every watch from the response's revision, so that revision must match exactly the events that they
+   * have received.
    */
   async requestProgress(): Promise<void> {
     this.store.authorize("historyStatus", { database: ETCD_DATABASE });
@@ -157,8 +158,8 @@ export class WatchSession<Event extends { readonly length: number }> {
   }
 
   /**
-   * Returns the stream's next response. "paused" asks for another call; after undefined, the sink's `wake`
-   * will be called. See `WatchSet.take`.
+   * Returns the stream's next response. "paused" asks for another call; after undefined, the sink's `wake` is
+   * called once there may be more. See `WatchSet.take`.
    */
   take(): WatchMessage<Event> | "paused" | undefined {
     const reply = this.#reply;

@@ -93,8 +93,8 @@ export interface LogStart {
   /** The next batch must start a new segment. */
   readonly mustRotate: boolean;
   /**
-   * Whether the log may have lost data, so that the first batch must start a new incarnation. Otherwise the
-   * new segment would hide the loss.
+   * Whether the directory counts as damaged, so that the first batch must start a new incarnation. Otherwise
+   * the new segment would hide that data was lost.
    */
   readonly mustRejoin: boolean;
   /** Files to remove once the next segment is published. */

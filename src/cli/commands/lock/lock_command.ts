@@ -18,7 +18,7 @@ import { RunningProgram } from "./running_program.ts";
 import { SignalRelay } from "./signal_relay.ts";
 import { requirePosix } from "../../../platform/operating_system.ts";
 
-/** The default TTL of the lock's lease, which bounds how long the lock stays held after this host fails. */
+/** The default TTL of the lock's lease: roughly how long the lock stays held after this host fails. */
 const DEFAULT_TTL_MS = 10_000;
 /**
  * The grace period between SIGTERM and SIGKILL when the lock is lost, as a fraction of the TTL. It is short

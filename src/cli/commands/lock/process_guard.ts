@@ -11,11 +11,11 @@
 import { SHELL, WALK_SCRIPT } from "./process_tree.ts";
 
 /**
- * The guard's shell script, which kills the tracked processes and their descendants when its input closes.
- * Each input line replaces the list of tracked processes. All processes are stopped before any is killed:
- * otherwise they could fork during the walk of the process tree, or be reparented out of its reach. The
- * marker environment variable, named by $1, finds processes that are already orphaned, and the program itself
- * if drafty died before reporting its pid.
+ * The guard's shell script, which kills the tracked processes and their descendants when its input closes,
+ * unless it has read the line "dismiss". Any other line replaces the list of tracked processes. All processes
+ * are stopped before any is killed: otherwise they could fork during the walk of the process tree, or be
+ * reparented out of its reach. The marker environment variable, named by $1, finds processes that are already
+ * orphaned, and the program itself if drafty died before reporting its pid.
  */
 const GUARD_SCRIPT = `
 trap '' HUP INT QUIT TERM USR1 USR2 ALRM

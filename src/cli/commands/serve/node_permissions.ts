@@ -48,7 +48,7 @@ export function permissionFlags(options: PermissionsOptions): string[] {
 }
 
 /**
- * Revokes the Deno permissions that a running node does not need, to limit the damage if it is compromised.
+ * Revokes some Deno permissions that a running node does not need, to limit the damage if it is compromised.
  * `run` is kept only to spawn an attached console.
  */
 export function revokePermissions({ hasConsole }: { readonly hasConsole: boolean }): void {
