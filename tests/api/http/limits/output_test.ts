@@ -217,6 +217,14 @@ Deno.test("a medium event overtakes a waiting large one, and does not count agai
   assertEquals([events.used, events.overtakingBytes], [1_200_000, 0]);
 });
 
+Deno.test("vanished watchers of one key do not overtake each other, so a smaller event can", async () => {
+  const { pool, outputs } = new Fixture();
+  holdEventMemory(pool.share()).close(); // an earlier large event does not matter
+  for (let count = 0; count < 600; count++) void outputs.open(new Read()).acquireEvents(30_000);
+  assertEquals(pool.share().events.overtakingBytes, 0);
+  await outputs.open(new Read()).acquireEvents(10_000);
+});
+
 Deno.test("a watcher that leaves while its large event waits gives up its place", async () => {
   const { pool, outputs } = new Fixture();
   holdEventMemory(pool.share());
