@@ -73,6 +73,7 @@ export class Admin {
         version ||= formatVersionstamp(page.appliedIndex);
         ageMs = readAge(page).ageMs;
         for (const chunk of page.results) {
+          options?.signal?.throwIfAborted();
           await write(new Uint8Array(chunk)); // a copy, since `write` may transfer the chunk's buffer
           if (timeSlice.isOver) await timeSlice.pause();
         }

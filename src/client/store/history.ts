@@ -206,6 +206,7 @@ export class DatabaseHistory {
           call,
         );
         for (const [i, entry] of page.kvs.entries()) {
+          options.signal?.throwIfAborted();
           revision = entry.modRevision - 1;
           const change = toWatchEvent<T>(
             { ...entry, kind: entry.writeCount > 0 ? "set" : "deleted" },
