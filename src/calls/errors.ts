@@ -338,8 +338,9 @@ export class LeaseLostError extends ClientError {
 }
 
 /**
- * A queue message was completed, deleted or delivered again while its handler ran, so the handler's outcome
- * does not count.
+ * A worker no longer holds the claim on a queue message, so the outcome of its handler does not count. Either
+ * the message was completed, deleted or delivered again, or the worker gave the claim up because its client
+ * was closed or a request failed for good. In the latter cases, `cause` is the error that ended the worker.
  */
 export class ClaimLostError extends ClientError {
   /** The class name. */

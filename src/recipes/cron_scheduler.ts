@@ -6,7 +6,7 @@
  * @module
  */
 import { Cron } from "croner";
-import { type Client, ClientClosedError } from "../client/public.ts";
+import type { Client } from "../client/public.ts";
 import type { Clock } from "./clock.ts";
 import { checkOptionNames } from "./options.ts";
 
@@ -26,9 +26,46 @@ export interface Schedule {
   onError?: (error: Error) => void;
 }
 
+/** For each client's signal, the functions that stop its running schedules. */
+const stopFunctions = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** Runs a schedule until its `signal` is aborted, the client is closed or the pattern has no more runs. */
 export async function runSchedule(client: Client, schedule: Schedule, clock: Clock): Promise<void> {
   checkOptionNames("runCron", schedule, ["name", "pattern", "timeZone", "graceMs", "signal", "onError"]);
-  const { name, pattern, timeZone, graceMs = 60_000, signal, onError = console.error } = schedule;
+  const controller = new AbortController();
+  const stop = () => controller.abort();
+  if (schedule.signal?.aborted || client.signal.aborted) stop();
+  schedule.signal?.addEventListener("abort", stop);
+  const removeListener = onClose(client, stop);
+  try {
+    await enqueueRuns(client, schedule, clock, controller.signal);
+  } finally {
+    schedule.signal?.removeEventListener("abort", stop);
+    removeListener();
+  }
+}
+
+/**
+ * Calls `stop` when the client is closed. Returns a function that cancels this. All schedules of a client
+ * share one listener, because Node 20 prints a warning if a signal has more than ten.
+ */
+function onClose({ signal }: Client, stop: () => void): () => void {
+  const stops = stopFunctions.get(signal) ?? new Set();
+  if (!stopFunctions.has(signal)) {
+    stopFunctions.set(signal, stops);
+    signal.addEventListener("abort", () => stops.forEach((each) => each()));
+  }
+  stops.add(stop);
+  return () => stops.delete(stop);
+}
+
+async function enqueueRuns(
+  client: Client,
+  schedule: Schedule,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  const { name, pattern, timeZone, graceMs = 60_000, onError = console.error } = schedule;
   if (!name || !timeZone) throw new Error('a schedule needs a name and a timeZone, such as "UTC"');
   if (!(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {
     throw new Error(`cron ${name}: graceMs must be an integer from 1 to 604800000 (a week), got ${graceMs}`);
@@ -55,10 +92,10 @@ export async function runSchedule(client: Client, schedule: Schedule, clock: Clo
     if (due === null) return false;
     // Sleep at most 10 s at a time: a timer cannot wait for a month, and does not notice when the clock is
     // set.
-    while (clock.now() < due.getTime() && !signal?.aborted) {
+    while (clock.now() < due.getTime() && !signal.aborted) {
       await clock.sleep(Math.min(due.getTime() - clock.now(), 10_000), signal);
     }
-    signal?.throwIfAborted();
+    signal.throwIfAborted();
     const dueAt = due.toISOString();
     const cutoff = new Date(clock.now() - graceMs);
     // This check makes the commit fail if another process has already handled this run.
@@ -74,13 +111,12 @@ export async function runSchedule(client: Client, schedule: Schedule, clock: Clo
     return true;
   }
 
-  while (!signal?.aborted) {
+  while (!signal.aborted) {
     try {
       if (!await handleNextRun()) return;
     } catch (cause) {
-      if (signal?.aborted) return;
+      if (signal.aborted) return;
       onError(new Error(`cron ${name}: could not schedule the next run`, { cause }));
-      if (cause instanceof ClientClosedError) return;
       await clock.sleep(Math.min(graceMs / 10, 10_000), signal);
     }
   }

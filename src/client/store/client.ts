@@ -199,6 +199,22 @@ export class Client implements AsyncDisposable {
     this.stateMachine = createStateMachineClient(rpc, calls.timeSlice);
   }
 
+  /**
+   * Aborted, with an `AbortError`, when the client is closed. Use it to end your own timers and loops along
+   * with the client. A handle from `database()` has the signal of its parent.
+   *
+   * @example
+   * ```ts ignore
+   * const timer = setInterval(() => console.log("still open"), 60_000);
+   * client.signal.addEventListener("abort", () => clearInterval(timer));
+   * await client.close();
+   * console.log(client.signal.aborted); // true
+   * ```
+   */
+  get signal(): AbortSignal {
+    return this.#calls.publicSignal;
+  }
+
   /** Enables, inspects and compacts the history of this handle's keys. */
   get history(): DatabaseHistory {
     return this.#history ??= new DatabaseHistory(this.#calls, this.databaseName);

@@ -10,6 +10,7 @@ import { isAbortOf, onAbort } from "../abort_listeners.ts";
 import {
   ClaimLostError,
   CompactedError,
+  formatCause,
   formatJobError,
   formatMessageId,
   isTransient,
@@ -40,8 +41,9 @@ export interface Job<T = unknown> {
   /** Whether the job has no retries left. To act on a job that has failed for good, use `onFailed`. */
   readonly isLastAttempt: boolean;
   /**
-   * Aborted when the handler's outcome no longer counts: after a timeout, a lost claim, or closing the
-   * client.
+   * Aborted when the handler's outcome no longer counts. After a timeout, the reason is a `DOMException`
+   * named "TimeoutError". It is a `ClaimLostError` after a lost claim, when the client is closed, and when an
+   * error ends `listen()` abruptly. A worker that is cut off learns of a lost claim only when it reconnects.
    */
   readonly signal: AbortSignal;
 }
@@ -108,6 +110,12 @@ const RENEWALS_PER_TTL = 3;
  */
 const TICK_MS = 100;
 const LAG_MS = 300;
+/**
+ * A download of claimed messages is slow if it takes more than this fraction of the claim TTL. No claim is
+ * renewed during a download, and after a fast one the batch doubles. That download then takes at most half
+ * the TTL, which is safe even if a renewal was almost due when it started.
+ */
+const SLOW_DOWNLOAD_TTL_FRACTION = 0.25;
 /**
  * After this long without starting a handler, the consumer goes back to claiming few messages at a time,
  * because the next jobs may be slower than the earlier ones.
@@ -211,6 +219,8 @@ export class QueueConsumer<T> {
   readonly #outcomes: Update<T>[] = [];
   /** The result of the last command, if the messages that it claimed have not been added to `#held` yet. */
   #unread: QueueCommandResult | undefined;
+  /** When the result of the last command arrived. */
+  #respondedMs = 0;
   /**
    * The latest store version at which the queue may have had ready messages. The queue is assumed to have
    * some unless `#emptyVersion` is greater.
@@ -219,9 +229,15 @@ export class QueueConsumer<T> {
   #emptyVersion = 0;
   #hasSuspects = false;
   /**
-   * The maximum number of messages to claim with one command. It doubles while their handlers start promptly.
+   * The maximum number of messages to claim with one command. It doubles while they arrive and their handlers
+   * start promptly.
    */
   #batchSize = DEFAULT_CONCURRENCY;
+  /**
+   * Whether the last batch was slow to download, in which case the next is a single message. On a slow link,
+   * the claims of a large batch would expire before any of its handlers could start.
+   */
+  #wasDownloadSlow = false;
   #lastStartMs = 0;
   #renewAtMs = 0;
   /**
@@ -343,11 +359,12 @@ export class QueueConsumer<T> {
     this.#stopping.abort();
   };
 
-  #finish(reason?: unknown): void {
+  /** Ends the consumer and aborts its jobs. `cause` is the error that has ended it, if any. */
+  #finish(cause?: unknown): void {
     this.#finished.abort();
     for (const claim of this.#held) {
       this.#settle(claim);
-      abortJob(claim, reason);
+      abortJob(claim, createAbandonedError(claim, cause));
     }
     this.#wake();
   }
@@ -436,6 +453,7 @@ export class QueueConsumer<T> {
     if (nowMs - this.#lastStartMs > BATCH_RESET_MS) {
       this.#batchSize = Math.min(this.#batchSize, DEFAULT_CONCURRENCY);
     }
+    if (this.#wasDownloadSlow) this.#batchSize = 1;
     const held = [...this.#held];
     const isRecent = ({ receivedMs, record: { deliveries } }: Claim<T>) =>
       nowMs - receivedMs <
@@ -461,6 +479,7 @@ export class QueueConsumer<T> {
     const result = await this.#track(
       this.#queue.consume({ ...wanted, ...idle, updates, ttlMs: this.#ttlMs }, options),
     );
+    this.#respondedMs = this.#calls.platform.now();
     this.#idleVersion = result.count < wanted.limit ? result.version : 0;
     this.#relistAtMs = sentMs + IDLE_MS / 2;
     this.#outcomes.splice(0, outcomeCount, ...deferred);
@@ -529,11 +548,14 @@ export class QueueConsumer<T> {
   async #receive(): Promise<void> {
     if (this.#unread === undefined) return;
     const { version, suspects: [suspect], records: carried } = this.#unread;
+    // Allow as long as for a command. On a slow link, one large message can outlast the client's timeout, and
+    // every retry would download it again from the start.
+    const options = { timeoutMs: COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
     // The response to the claim command may carry the claimed messages. Use them only if no renewal is due
     // yet. Otherwise the claim may have expired, so ask the cluster which messages the claim still holds.
     const records = carried !== undefined && this.#calls.platform.now() < this.#renewAtMs
       ? carried
-      : await this.#track(this.#queue.readClaimed(version, { signal: this.#finished.signal }));
+      : await this.#track(this.#queue.readClaimed(version, options));
     this.#finished.signal.throwIfAborted();
     this.#unread = undefined;
     if (suspect !== undefined && records.length === 0) {
@@ -542,6 +564,7 @@ export class QueueConsumer<T> {
       this.#outcomes.push({ action: "release", id: suspect, claim: version, error: "" });
     }
     const receivedMs = this.#calls.platform.now();
+    this.#wasDownloadSlow = receivedMs - this.#respondedMs > this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION;
     for (const record of records) {
       if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
@@ -767,6 +790,18 @@ function hasNoRetries({ deliveries, message }: MessageRecord): boolean {
 
 function abortJob<T>(claim: Claim<T>, reason: unknown): void {
   (claim.controller ??= new AbortController()).abort(reason);
+}
+
+/**
+ * The abort reason for a job whose consumer has ended because of `cause`. `cause` itself would not do. A
+ * write that was given `job.signal` rejects with the reason even if it was applied, and an error such as
+ * `ClientClosedError` says that the write had no effect.
+ */
+function createAbandonedError<T>({ record }: Claim<T>, cause: unknown): ClaimLostError {
+  const id = formatMessageId(record.id);
+  const error = new ClaimLostError(`gave up the claim on message ${id}: ${formatCause(cause)}`);
+  error.cause = cause;
+  return error;
 }
 
 function createTimeoutError(option: string, ms: number, consequence: string): DOMException {

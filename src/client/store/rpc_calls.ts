@@ -64,6 +64,7 @@ export class RpcCalls extends StoreCalls {
   /** The locks that this client has acquired, in any database. */
   readonly fences: Fences = new Fences();
   readonly #closing = new AbortController();
+  readonly #publicClosing = new AbortController();
   readonly #failureLogs = new Map<string, FailureLog>();
   readonly #lossLogs = new Map<string, LossLog>();
   #releasing: Promise<void> | undefined;
@@ -84,6 +85,14 @@ export class RpcCalls extends StoreCalls {
   /** Aborted when the client is closed. */
   get closed(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  /**
+   * The signal behind `client.signal`: like `closed`, but its reason is an `AbortError`. The reason of
+   * `closed` says that a request had no effect, which may be untrue of a write that the signal has aborted.
+   */
+  get publicSignal(): AbortSignal {
+    return this.#publicClosing.signal;
   }
 
   /**
@@ -121,6 +130,7 @@ export class RpcCalls extends StoreCalls {
     this.#releasing ??= this.#revokeRemainingLeases();
     this.#closing.abort(clientClosed());
     this.client.close();
+    this.#publicClosing.abort(new DOMException("the client was closed", "AbortError"));
     for (const log of this.#lossLogs.values()) log.flush();
     return this.#releasing;
   }

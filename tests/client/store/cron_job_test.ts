@@ -1,11 +1,12 @@
 /** The cron recipe in outages, on virtual time. `tests/end_to_end/packaging/recipes_test.ts` runs it on real nodes. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { getEventListeners } from "node:events";
 import { Cron } from "croner";
 import { runCron } from "../../../src/recipes/cron.ts";
 import { runSchedule } from "../../../src/recipes/cron_scheduler.ts";
 import { pause, QuotaExceededError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
-import { type VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
+import { VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -28,7 +29,7 @@ function startSchedule(host: VirtualHost, graceMs: number) {
     const jobs = host.client.queue<{ dueAt: string }>("report").list("ready");
     return await Array.fromAsync(jobs, ({ message }) => Date.parse(message.dueAt) / 1_000);
   };
-  return { errors, stop };
+  return { errors, stop, running, controller };
 }
 
 virtualTest(
@@ -80,6 +81,49 @@ virtualTest("a schedule that starts in a full store reports it, and catches up",
   store.intercept = undefined;
   await store.pass(10_000);
   assertEquals(await stop(), [10, 20, 30]);
+});
+
+virtualTest("an abort or close() ends a schedule at once, whatever it is doing", async (_, __, store) => {
+  /** Each of these brings a schedule that has just been started into its phase. */
+  const phases: Record<string, (host: VirtualHost) => unknown> = {
+    "reading": () => {},
+    "sleeping": () => store.pass(100),
+    "writing": async (host) => {
+      await store.pass(100);
+      await new Promise((resolve) => store.onRequest = () => resolve(host.partitioned = true));
+    },
+    "pausing after a failure": async () => {
+      store.intercept = () => errorResponse("forbidden");
+      await store.pass(100);
+    },
+  };
+  for (const [phase, reach] of Object.entries(phases)) {
+    for (const ending of ["abort", "close"]) {
+      const host = new VirtualHost(store);
+      const { errors, running, controller } = startSchedule(host, 60_000);
+      await reach(host);
+      const errorCount = errors.length;
+      const endMs = host.now();
+      if (ending === "abort") controller.abort();
+      else await host.client.close();
+      await running;
+      assertEquals([host.now(), errors.length], [endMs, errorCount], `${ending} while ${phase}`);
+      assertEquals(getEventListeners(controller.signal, "abort").length, 0);
+      await host.client.close();
+      assertEquals(host.timers.size, 0, `${ending} while ${phase}`);
+      store.intercept = store.onRequest = undefined;
+      await new VirtualHost(store).client.deleteRange({ prefix: "cron/" });
+    }
+  }
+});
+
+virtualTest("schedules share one listener on their client, and end if it is closed", async (client, host) => {
+  const schedules = [startSchedule(host, 60_000), startSchedule(host, 60_000)];
+  assertEquals(getEventListeners(client.signal, "abort").length, 1);
+  await client.close();
+  schedules.push(startSchedule(host, 60_000));
+  await Promise.all(schedules.map(({ running }) => running));
+  assertEquals(schedules.flatMap(({ errors }) => errors), []);
 });
 
 /** Returns the UTC times of the runs in Berlin during four hours, on a clock that jumps instead of sleeping. */

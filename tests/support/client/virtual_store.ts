@@ -77,6 +77,8 @@ export class VirtualHost implements ClientPlatform {
   readonly rpc: RpcClient;
   requestDelayMs = 1;
   responseDelayMs = 1;
+  /** The bandwidth that the responses on all connections share. */
+  downloadBytesPerSecond = Infinity;
   /** A partitioned host loses all messages. */
   partitioned = false;
   /** What the client has printed. */
@@ -85,6 +87,8 @@ export class VirtualHost implements ClientPlatform {
   readonly timers = new Set<() => void>();
   /** A paused process runs no timers and reads no responses, but its clock advances. */
   #pausedUntilMs = -1;
+  /** When the responses sent so far will have been downloaded. */
+  #downloadedMs = 0;
   readonly #store: VirtualStore;
   readonly #clockRate: number;
 
@@ -133,8 +137,11 @@ export class VirtualHost implements ClientPlatform {
       for (const packet of decodePackets(requests.shift() as Uint8Array)) {
         if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
         void this.#store.serve(packet.message, (message) => {
-          responses.push(encodePacket({ family: "response", envelope: packet.envelope, message }));
-          this.#schedule(this.responseDelayMs, deliverResponse);
+          const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
+          for (const { bytes, delayMs } of this.#download(frame)) {
+            responses.push(bytes);
+            this.#schedule(this.responseDelayMs + delayMs, deliverResponse);
+          }
         });
       }
     };
@@ -153,6 +160,18 @@ export class VirtualHost implements ClientPlatform {
       },
       close: () => {},
     });
+  }
+
+  /** Splits a response into the chunks in which it arrives: on a slow link, ten a second. */
+  *#download(frame: Uint8Array): Generator<{ bytes: Uint8Array; delayMs: number }> {
+    const { nowMs } = this.#store.events;
+    const chunkBytes = Math.ceil(this.downloadBytesPerSecond / 10);
+    for (let start = 0; start < frame.length; start += chunkBytes) {
+      const bytes = frame.subarray(start, start + chunkBytes);
+      const durationMs = Math.round(1_000 * bytes.length / this.downloadBytesPerSecond);
+      this.#downloadedMs = Math.max(this.#downloadedMs, nowMs) + durationMs;
+      yield { bytes, delayMs: this.#downloadedMs - nowMs };
+    }
   }
 
   #schedule(delayMs: number, run: () => void): void {
