@@ -21,7 +21,10 @@ export type Fault =
   /** drafty or a state machine has a bug. */
   | "program";
 
-/** The base class of all errors that drafty throws deliberately. Any other error is a bug. */
+/**
+ * The base class of drafty's own errors. Some parts throw plain errors on purpose, such as `Error` or
+ * `TypeError`: the Deno KV API, which imitates Deno's errors, the key and value encoders, and the recipes.
+ */
 export abstract class DraftyError extends Error {
   /** A stable, machine-readable error code. */
   abstract readonly code: string;

@@ -361,7 +361,10 @@ export class CompactedError extends ClientError {
   override readonly code = "compacted";
   /** Who is responsible for the error. */
   override readonly fault = "caller";
-  /** From a watch that cannot continue: the newest compacted version. */
+  /**
+   * From a watch that cannot continue: the newest compacted version. If the cluster is behind the watch, as
+   * after restoring a backup, it is the watch's own version instead.
+   */
   readonly version: string | undefined;
   /** From a read or the start of a watch in history: the oldest readable revision. */
   readonly revision: number | undefined;

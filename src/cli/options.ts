@@ -33,7 +33,11 @@ export const CLIENT_OPTIONS = {
     variable: "DRAFTY_SERVER",
   },
   ...CREDENTIAL_OPTIONS,
-  timeout: option("TIME", "how long to keep retrying (default: 5s)", duration(1, HOUR_MS)),
+  timeout: option(
+    "TIME",
+    "how long to keep retrying (default: 5s; 10m for backup, import, export, revert and snapshot)",
+    duration(1, HOUR_MS),
+  ),
   polite: flag("use the courteous classroom wording"),
   json: JSON_OUTPUT,
 };

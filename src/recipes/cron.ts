@@ -28,9 +28,9 @@ export type { Schedule };
  * Enqueues a `{ dueAt }` job in the queue `name` whenever the pattern is due: at most once, however many
  * processes call this. `dueAt` is an ISO 8601 time. Failures go to `onError`, and are retried.
  *
- * Resolves when `signal` is aborted, the client is closed or the pattern has no more runs.
+ * Resolves when `signal` is aborted, the client is closed or the pattern's last run has been handled.
  *
- * @throws {Error} if the schedule is invalid
+ * @throws {Error} if the schedule is invalid, or its pattern has no future run at the start
  */
 export function runCron(client: Client, schedule: Schedule): Promise<void> {
   return runSchedule(client, schedule, SYSTEM_CLOCK);

@@ -12,7 +12,10 @@ import { checkOptionNames } from "./options.ts";
 
 /** The options of `runCron()`. */
 export interface Schedule {
-  /** Identifies the schedule, and names the queue that gets a `{ dueAt }` job for each run. */
+  /**
+   * Identifies the schedule, and names the queue that gets a `{ dueAt }` job for each run. Patterns that run
+   * side by side need a name each, or a restart can silently skip the missed runs of one.
+   */
   name: string;
   /** The cron expression, such as "30 3 * * *". If it has six fields, the first gives the seconds. */
   pattern: string;

@@ -29,7 +29,8 @@ export type { Registration };
  * Keeps a key in the store until `signal` is aborted, and then removes it. The key is attached to a lease, so
  * it disappears if the process crashes. After an outage or a partition, it is registered again.
  *
- * Resolves once the key is removed, or the client is closed.
+ * Resolves once the key is removed, or within a second after the client is closed. If `signal` is aborted
+ * during an outage, it resolves after 3 s without having removed the key.
  *
  * @throws {ClientError} if retrying cannot help, as when the token may not write the key
  */

@@ -625,7 +625,10 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Lists a range in bytewise key order. Requests are sent, and errors thrown, during iteration.
+   * Lists a range in bytewise key order. Requests are sent, and their errors thrown, during iteration.
+   *
+   * @throws {RequestError} from this call for most invalid options, but during iteration for an invalid
+   * selector or `timeoutMs`
    *
    * @example
    * ```ts ignore
@@ -799,7 +802,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Acquires a distributed lock of this database, waiting in FIFO order and through outages. It is held until
-   * released or lost.
+   * released or lost. Locks are not re-entrant: a holder that asks for its own lock again waits for itself.
    *
    * @throws {LockBusyError} if `timeoutMs` elapses first; by default there is no timeout
    *

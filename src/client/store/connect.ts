@@ -20,6 +20,7 @@ import { runAs, runSyncAs } from "../operation_names.ts";
  * @param to `HOST:PORT` addresses (comma-separated or an array; the default port is 9001), or a
  * `ClientOptions` object. List every node, so that the client can fail over.
  * @throws {UnreachableError} if no node is reachable within `timeoutMs`
+ * @throws {TimeoutError} if a node accepts the connection but none responds in time, as when it is frozen
  * @throws {RequestError} if an address or option is invalid
  *
  * @example

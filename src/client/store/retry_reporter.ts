@@ -26,6 +26,9 @@ export interface StatusOptions {
    * Called when the call connects, is disconnected or recovers, and when the cause of a failure changes. If
    * this callback throws, the call fails. Without a callback, a failure that lasts for 5 s is printed to
    * standard error, and so are a new cause, a reminder every minute, and the end of the failure.
+   *
+   * `lock()` and `elect()` report only while they wait for the lock, so this is silent while `elect()` leads,
+   * unless its function fails in an outage. If the lock is free, an error that this throws is ignored.
    */
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined;
 }

@@ -54,7 +54,8 @@ export interface StateMachineSamples {
  *
  * @param create returns a new state machine in its initial state on each call
  * @throws {ConformanceError} with code `brokenMachine` for the first violated rule, or `noSamples` if the
- * samples are missing or invalid
+ * samples are empty or invalid
+ * @throws {TypeError} if `commands` or `queries` is absent
  */
 export function checkStateMachine(create: () => StateMachine, samples: StateMachineSamples): void {
   const { commands, queries, subscriptionQueries = queries, sequences = 20 } = samples;
