@@ -13,7 +13,7 @@ export async function serve(servers: string[], name: string, send: (to: string) 
   process.on("SIGINT", () => stop.abort()); // from Ctrl-C and PM2
   const client = createClient(servers);
   const followConfig = async () => {
-    // With `initial`, the watch reads the keys again if the cluster has compacted the changes that it needs.
+    // `initial` delivers the current keys first, and lets the watch recover if its changes were compacted.
     for await (const { keyText } of client.watch({ prefix: `config/${name}/` }, { initial: true, signal })) {
       console.log(keyText);
     }

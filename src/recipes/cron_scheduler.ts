@@ -29,34 +29,33 @@ export interface Schedule {
   onError?: (error: Error) => void;
 }
 
-/** For each client's signal, the functions that stop its running schedules. */
+/** For each signal, the functions that stop the running schedules that depend on it. */
 const stopFunctions = new WeakMap<AbortSignal, Set<() => void>>();
 
-/** Runs a schedule until its `signal` is aborted, the client is closed or the pattern has no more runs. */
+/** Implements `runCron()` on the given clock. */
 export async function runSchedule(client: Client, schedule: Schedule, clock: Clock): Promise<void> {
   checkOptionNames("runCron", schedule, ["name", "pattern", "timeZone", "graceMs", "signal", "onError"]);
   const controller = new AbortController();
-  const stop = () => controller.abort();
-  if (schedule.signal?.aborted || client.signal.aborted) stop();
-  schedule.signal?.addEventListener("abort", stop);
-  const removeListener = onClose(client, stop);
+  const removers = [schedule.signal, client.signal].map((signal) =>
+    signal && onAbort(signal, () => controller.abort())
+  );
   try {
     await enqueueRuns(client, schedule, clock, controller.signal);
   } finally {
-    schedule.signal?.removeEventListener("abort", stop);
-    removeListener();
+    for (const remove of removers) remove?.();
   }
 }
 
 /**
- * Calls `stop` when the client is closed. Returns a function that cancels this. All schedules of a client
- * share one listener, because Node 20 prints a warning if a signal has more than ten.
+ * Calls `stop` when the signal is aborted, or now if it already is. Returns a function that cancels this. All
+ * schedules share one listener per signal, because Node 20 prints a warning if a signal has more than ten.
  */
-function onClose({ signal }: Client, stop: () => void): () => void {
+function onAbort(signal: AbortSignal, stop: () => void): () => void {
+  if (signal.aborted) stop();
   const stops = stopFunctions.get(signal) ?? new Set();
   if (!stopFunctions.has(signal)) {
     stopFunctions.set(signal, stops);
-    signal.addEventListener("abort", () => stops.forEach((each) => each()));
+    signal.addEventListener("abort", () => stops.forEach((each) => each()), { once: true });
   }
   stops.add(stop);
   return () => stops.delete(stop);

@@ -63,6 +63,9 @@ The client follows redirects to the leader and retries until the timeout. Retrie
 write is applied at most once. "outcome unknown" means that the write may have been applied; if it had a
 --guid, it is safe to retry with the same one.
 
+Without --timeout, backup, import, export, revert and snapshot still give up after 5s if they cannot reach the
+cluster at the start. So do import, export and revert if it has no leader.
+
 With --json, the result is one JSON value on standard output, and an error is one on standard error:
 {"error":"...","code":"noLeader","exit_code":8,"outcome":"not_done"}. Warnings and notes precede it there, one
 JSON object per line. In the REPL, each command prints one line to standard output, even if it fails.

@@ -42,8 +42,9 @@ export interface Job<T = unknown> {
   readonly isLastAttempt: boolean;
   /**
    * Aborted when the handler's outcome no longer counts. After a timeout, the reason is a `DOMException`
-   * named "TimeoutError". It is a `ClaimLostError` after a lost claim, when the client is closed, and when an
-   * error ends `listen()` abruptly. A worker that is cut off learns of a lost claim only when it reconnects.
+   * named "TimeoutError". It is a `ClaimLostError` after a lost claim, when the client is closed, and when
+   * the cluster refuses the worker's requests for good. A worker that is cut off learns of a lost claim only
+   * when it reconnects.
    */
   readonly signal: AbortSignal;
 }
@@ -116,6 +117,11 @@ const LAG_MS = 300;
  * the TTL, which is safe even if a renewal was almost due when it started.
  */
 const SLOW_DOWNLOAD_TTL_FRACTION = 0.25;
+/**
+ * A download that takes up to this long is never slow. With a short TTL, the round trips to a distant cluster
+ * would otherwise count as slow, although a smaller batch does not shorten them.
+ */
+const MIN_SLOW_DOWNLOAD_MS = 1_000;
 /**
  * After this long without starting a handler, the consumer goes back to claiming few messages at a time,
  * because the next jobs may be slower than the earlier ones.
@@ -219,8 +225,8 @@ export class QueueConsumer<T> {
   readonly #outcomes: Update<T>[] = [];
   /** The result of the last command, if the messages that it claimed have not been added to `#held` yet. */
   #unread: QueueCommandResult | undefined;
-  /** When the result of the last command arrived. */
-  #respondedMs = 0;
+  /** When the last command was sent. Downloads are timed from then, as its response may carry messages. */
+  #sentMs = 0;
   /**
    * The latest store version at which the queue may have had ready messages. The queue is assumed to have
    * some unless `#emptyVersion` is greater.
@@ -479,7 +485,7 @@ export class QueueConsumer<T> {
     const result = await this.#track(
       this.#queue.consume({ ...wanted, ...idle, updates, ttlMs: this.#ttlMs }, options),
     );
-    this.#respondedMs = this.#calls.platform.now();
+    this.#sentMs = sentMs;
     this.#idleVersion = result.count < wanted.limit ? result.version : 0;
     this.#relistAtMs = sentMs + IDLE_MS / 2;
     this.#outcomes.splice(0, outcomeCount, ...deferred);
@@ -564,7 +570,8 @@ export class QueueConsumer<T> {
       this.#outcomes.push({ action: "release", id: suspect, claim: version, error: "" });
     }
     const receivedMs = this.#calls.platform.now();
-    this.#wasDownloadSlow = receivedMs - this.#respondedMs > this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION;
+    const slowMs = Math.max(MIN_SLOW_DOWNLOAD_MS, this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION);
+    this.#wasDownloadSlow = receivedMs - this.#sentMs > slowMs;
     for (const record of records) {
       if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };

@@ -108,7 +108,6 @@ virtualTest("an abort or close() ends a schedule at once, whatever it is doing",
       else await host.client.close();
       await running;
       assertEquals([host.now(), errors.length], [endMs, errorCount], `${ending} while ${phase}`);
-      assertEquals(getEventListeners(controller.signal, "abort").length, 0);
       await host.client.close();
       assertEquals(host.timers.size, 0, `${ending} while ${phase}`);
       store.intercept = store.onRequest = undefined;
