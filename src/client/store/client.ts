@@ -205,7 +205,7 @@ export class Client implements AsyncDisposable {
    *
    * @example
    * ```ts ignore
-   * const timer = setInterval(() => console.log("still open"), 60_000);
+   * const timer = setInterval(() => client.increment("minutes").catch(console.error), 60_000);
    * client.signal.addEventListener("abort", () => clearInterval(timer));
    * await client.close();
    * console.log(client.signal.aborted); // true

@@ -225,8 +225,6 @@ export class QueueConsumer<T> {
   readonly #outcomes: Update<T>[] = [];
   /** The result of the last command, if the messages that it claimed have not been added to `#held` yet. */
   #unread: QueueCommandResult | undefined;
-  /** When the last command was sent. Downloads are timed from then, as its response may carry messages. */
-  #sentMs = 0;
   /**
    * The latest store version at which the queue may have had ready messages. The queue is assumed to have
    * some unless `#emptyVersion` is greater.
@@ -485,7 +483,6 @@ export class QueueConsumer<T> {
     const result = await this.#track(
       this.#queue.consume({ ...wanted, ...idle, updates, ttlMs: this.#ttlMs }, options),
     );
-    this.#sentMs = sentMs;
     this.#idleVersion = result.count < wanted.limit ? result.version : 0;
     this.#relistAtMs = sentMs + IDLE_MS / 2;
     this.#outcomes.splice(0, outcomeCount, ...deferred);
@@ -554,12 +551,13 @@ export class QueueConsumer<T> {
   async #receive(): Promise<void> {
     if (this.#unread === undefined) return;
     const { version, suspects: [suspect], records: carried } = this.#unread;
+    const startMs = this.#calls.platform.now();
     // Allow as long as for a command. On a slow link, one large message can outlast the client's timeout, and
     // every retry would download it again from the start.
     const options = { timeoutMs: COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
     // The response to the claim command may carry the claimed messages. Use them only if no renewal is due
     // yet. Otherwise the claim may have expired, so ask the cluster which messages the claim still holds.
-    const records = carried !== undefined && this.#calls.platform.now() < this.#renewAtMs
+    const records = carried !== undefined && startMs < this.#renewAtMs
       ? carried
       : await this.#track(this.#queue.readClaimed(version, options));
     this.#finished.signal.throwIfAborted();
@@ -571,7 +569,9 @@ export class QueueConsumer<T> {
     }
     const receivedMs = this.#calls.platform.now();
     const slowMs = Math.max(MIN_SLOW_DOWNLOAD_MS, this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION);
-    this.#wasDownloadSlow = receivedMs - this.#sentMs > slowMs;
+    // The claim command is not timed, since a busy cluster delays it too, and needs batches all the more. If
+    // its response carried the messages too slowly, the read is slow as well, or finds the claim expired.
+    this.#wasDownloadSlow = receivedMs - startMs > slowMs || records.length === 0;
     for (const record of records) {
       if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
