@@ -29,15 +29,15 @@ export interface Schedule {
   onError?: (error: Error) => void;
 }
 
-/** For each signal, the functions that stop the running schedules that depend on it. */
-const stopFunctions = new WeakMap<AbortSignal, Set<() => void>>();
+/** For each signal, the controllers of the running schedules that it stops. */
+const controllersBySignal = new WeakMap<AbortSignal, Set<AbortController>>();
 
 /** Implements `runCron()` on the given clock. */
 export async function runSchedule(client: Client, schedule: Schedule, clock: Clock): Promise<void> {
   checkOptionNames("runCron", schedule, ["name", "pattern", "timeZone", "graceMs", "signal", "onError"]);
   const controller = new AbortController();
   const removers = [schedule.signal, client.signal].map((signal) =>
-    signal && onAbort(signal, () => controller.abort())
+    signal && forwardAbort(signal, controller)
   );
   try {
     await enqueueRuns(client, schedule, clock, controller.signal);
@@ -47,18 +47,23 @@ export async function runSchedule(client: Client, schedule: Schedule, clock: Clo
 }
 
 /**
- * Calls `stop` when the signal is aborted, or now if it already is. Returns a function that cancels this. All
- * schedules share one listener per signal, because Node 20 prints a warning if a signal has more than ten.
+ * Aborts `controller` when `signal` is aborted, or now if it already is. Returns a function that cancels
+ * this. All schedules share one listener per signal, because Node 20 warns if a signal has more than ten.
  */
-function onAbort(signal: AbortSignal, stop: () => void): () => void {
-  if (signal.aborted) stop();
-  const stops = stopFunctions.get(signal) ?? new Set();
-  if (!stopFunctions.has(signal)) {
-    stopFunctions.set(signal, stops);
-    signal.addEventListener("abort", () => stops.forEach((each) => each()), { once: true });
-  }
-  stops.add(stop);
-  return () => stops.delete(stop);
+function forwardAbort(signal: AbortSignal, controller: AbortController): () => void {
+  if (signal.aborted) controller.abort();
+  const controllers = controllersBySignal.get(signal) ?? new Set();
+  controllers.add(controller);
+  controllersBySignal.set(signal, controllers);
+  signal.addEventListener("abort", abortSchedules); // adding the same listener again has no effect
+  return () => {
+    controllers.delete(controller);
+    if (controllers.size === 0) signal.removeEventListener("abort", abortSchedules);
+  };
+}
+
+function abortSchedules(this: AbortSignal): void {
+  controllersBySignal.get(this)?.forEach((controller) => controller.abort());
 }
 
 async function enqueueRuns(

@@ -43,7 +43,7 @@ export interface Job<T = unknown> {
   /**
    * Aborted when the handler's outcome no longer counts. After a timeout, the reason is a `DOMException`
    * named "TimeoutError". It is a `ClaimLostError` after a lost claim, when the client is closed, and when
-   * the cluster refuses the worker's requests for good. A worker that is cut off learns of a lost claim only
+   * the cluster rejects the worker's requests for good. A worker that is cut off learns of a lost claim only
    * when it reconnects.
    */
   readonly signal: AbortSignal;
@@ -113,8 +113,8 @@ const TICK_MS = 100;
 const LAG_MS = 300;
 /**
  * A download of claimed messages is slow if it takes more than this fraction of the claim TTL. No claim is
- * renewed during a download, and after a fast one the batch doubles. That download then takes at most half
- * the TTL, which is safe even if a renewal was almost due when it started.
+ * renewed during a download, and after a fast one the batch doubles. The doubled batch then takes at most
+ * half the TTL to download, which is safe even if a renewal was almost due when it started.
  */
 const SLOW_DOWNLOAD_TTL_FRACTION = 0.25;
 /**
@@ -569,8 +569,9 @@ export class QueueConsumer<T> {
     }
     const receivedMs = this.#calls.platform.now();
     const slowMs = Math.max(MIN_SLOW_DOWNLOAD_MS, this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION);
-    // The claim command is not timed, since a busy cluster delays it too, and needs batches all the more. If
-    // its response carried the messages too slowly, the read is slow as well, or finds the claim expired.
+    // Time only the read. A busy cluster delays the claim command too, and smaller batches would add to its
+    // load. A slow link still shows if the command's response carried the messages: they arrive late and are
+    // read again, and that read is slow, or returns nothing because the claim has expired.
     this.#wasDownloadSlow = receivedMs - startMs > slowMs || records.length === 0;
     for (const record of records) {
       if (this.#resumeDelivery(record, version)) continue;

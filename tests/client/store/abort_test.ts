@@ -51,7 +51,7 @@ virtualTest("no abort reason of the library denies a write that was applied", as
     assertEquals(host.warnings, [], name);
   }
 
-  // A consumer also aborts its jobs when the cluster refuses a renewal.
+  // A consumer also aborts its jobs when the cluster rejects a renewal.
   const worker = new VirtualHost(store);
   const { signal, listening } = await startJob(worker.client, "forbidden");
   await store.pass(3_000); // until shortly before the renewal

@@ -108,6 +108,9 @@ virtualTest("an abort or close() ends a schedule at once, whatever it is doing",
       else await host.client.close();
       await running;
       assertEquals([host.now(), errors.length], [endMs, errorCount], `${ending} while ${phase}`);
+      for (const signal of [controller.signal, host.client.signal]) {
+        assertEquals(getEventListeners(signal, "abort").length, 0, `${ending} while ${phase}`);
+      }
       await host.client.close();
       assertEquals(host.timers.size, 0, `${ending} while ${phase}`);
       store.intercept = store.onRequest = undefined;
@@ -118,6 +121,7 @@ virtualTest("an abort or close() ends a schedule at once, whatever it is doing",
 
 virtualTest("schedules share one listener on their client, and end if it is closed", async (client, host) => {
   const schedules = [startSchedule(host, 60_000), startSchedule(host, 60_000)];
+  await startSchedule(host, 60_000).stop(); // must leave the listener to the other two
   assertEquals(getEventListeners(client.signal, "abort").length, 1);
   await client.close();
   schedules.push(startSchedule(host, 60_000));
