@@ -61,6 +61,7 @@ export function createReplicaOptions(
       random: () => platform.random(),
       generateClusterUid: () => platform.randomBytes(16).toHex(),
       isNewCluster: newCluster,
+      expectedUid: config.expectedUid,
     },
     clusterId: config.clusterId,
     storage,

@@ -173,6 +173,25 @@ const EXTENSION_RULES = {
    */
   mayBootstrap: (_isForced: boolean, hasSeenPriorState: boolean): boolean => !hasSeenPriorState,
 
+  /**
+   * Whether a server refuses to bootstrap although no peer shows prior state. It does if it was configured with
+   * a cluster uid or has heard of one, because that cluster exists even if all its nodes look empty
+   * (`bootstrap.ts`).
+   */
+  refusesBootstrap: (hasExpectedUid: boolean, hasHeardUid: boolean): boolean => hasExpectedUid || hasHeardUid,
+
+  /**
+   * Whether a server must rejoin because its log lacks the committed cluster uid that a peer shows. It may have
+   * bootstrapped by mistake, unless it has already rejoined or resumed from restored files (`bootstrap.ts`).
+   */
+  needsAdmission: (hasRejoined: boolean): boolean => !hasRejoined,
+
+  /**
+   * Whether a newly admitted server drops its uncommitted entries. Without the cluster's uid among them, they
+   * may be another cluster's (`bootstrap.ts`).
+   */
+  dropsEntries: (hasClusterUid: boolean): boolean => !hasClusterUid,
+
   /** Ignore stale rejoin requests: a delayed one must not fence off a healthy incarnation (`rejoin.ts`). */
   acceptsRejoinRequest: (isRequestFresh: boolean): boolean => isRequestFresh,
 

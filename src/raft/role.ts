@@ -151,6 +151,11 @@ export interface Rejoining {
   /** Whether nodes from more than one cluster have responded. */
   isMixed: boolean;
   /**
+   * The first committed cluster uid that this server has learned of, or "". It outlasts the peer's response,
+   * which a restart on an empty disk would replace.
+   */
+  heardUid: string;
+  /**
    * The nodes that have contacted this server on their own initiative. It queries them too, because they may
    * know of newer members.
    */

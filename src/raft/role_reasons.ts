@@ -32,6 +32,7 @@ const ROLE_REASONS = {
   allNodesNew: "all nodes are new",
   bootstrapForced: "bootstrap was forced and no peer reports an existing cluster",
   clusterExists: "bootstrap was forced, but the cluster already exists",
+  uidNotInLog: "its log lacks the cluster's uid, so it cannot vote until a leader admits it",
   movedWithNewestLog: "the whole cluster was moved or restored, and no peer has a newer log",
   movedWithOlderLog: "the whole cluster was moved or restored, and the newest log ends at index #",
   restoreOutdated: "its restored log is behind, and no up-to-date node was elected",

@@ -435,6 +435,8 @@ export type RaftEvent =
   | { readonly kind: "unknownPeers"; readonly diskState: DiskState; readonly by: readonly NodeId[] }
   /** The leader's state differs from that of `by`, and no majority shows which is correct. */
   | { readonly kind: "disputed"; readonly by: readonly NodeId[]; readonly index: number }
+  /** No voter has prior state, but this node does not bootstrap, because it knows of an existing cluster. */
+  | { readonly kind: "bootstrapRefused"; readonly clusterUid: string }
   /** Too few nodes have a usable log to form a quorum, so this node cannot rejoin. */
   | { readonly kind: "rejoinImpossible"; readonly diskState: DiskState; readonly without: readonly NodeId[] }
   | {

@@ -38,9 +38,8 @@ export function logConfiguration(log: Log, { config, advise }: NodeOptions, fact
   if (quota !== undefined) {
     log(quota.message, { level: "info", fields: { event: "storage_quota", quota_bytes: quota.bytes } });
   }
-  // Warn that a new cluster cannot start while expected_uid is set, since its random uid will not match. Each
-  // node exits with an error when it sees the first commit. But if the others exit first, the last node sees
-  // no commit and waits forever, and only this warning tells the operator why.
+  // A node with expected_uid never bootstraps. It exits with an error once every voter has reported an empty
+  // disk. But if one is down or has exited first, the node waits, and only this notice tells the operator why.
   if (config.expectedUid !== undefined && !hasClusterUid) {
     log(formatExpectedUidNotice(config), namedEvent("cluster_pinned"));
   }

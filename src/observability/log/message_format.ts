@@ -309,6 +309,8 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return event.term === 0
         ? "is bootstrapping a new cluster"
         : `rejoined the cluster in term ${event.term}`;
+    case "bootstrapRefused":
+      return `refuses to bootstrap: no node has data, but a cluster with uid ${event.clusterUid} exists`;
     case "rejoinImpossible":
       return event.without.length === 0
         ? `${formatRejoinCause(event.diskState)}; cannot rejoin: there are no peers`

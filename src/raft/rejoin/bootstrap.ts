@@ -2,26 +2,45 @@
  * Cluster bootstrap. A server with an empty disk bootstraps once all other voters report that they have no
  * prior state. `isNewCluster` forces bootstrap by assuming the same of unreachable voters.
  *
- * That assumption can be wrong, for example if the flag was left in a unit file and the disk was later lost.
- * The server is therefore marked `forcedBootstrap` until it has an entry or a new incarnation, and rejoins
- * (`rejoin.ts`) if it sees prior state first. The mark is persisted. Otherwise a restart would make it a
- * normal voter, which could elect a leader that lacks entries it once acknowledged.
+ * Either conclusion can be wrong. Suppose that nodes 1 and 3 have committed entry 90, which node 2 lacks, and
+ * all three then start without their volumes. Node 3 bootstraps. Node 2 returns with its real directory. If
+ * node 3 voted for it, entry 90 would be lost.
+ *
+ * The cluster uid exposes the mistake. The first leader logs it, and a server sends it with every message once
+ * it knows that entry to be committed. There are three safeguards:
+ *
+ * - A server that knows of a uid, from `expectedUid` or from a peer, does not bootstrap (`maybeBootstrap`).
+ * - A bootstrap is provisional. If a peer shows a uid that the server's log lacks, the server stops voting
+ *   and rejoins (`handleClusterUid`, `rejoin.ts`). That stops node 3 in the example.
+ * - A peer may have committed entries without knowing it, and then shows no uid. After a forced bootstrap,
+ *   which did not hear from every voter, a server therefore also rejoins if it sees entries from before its
+ *   first vote. It is marked `forcedBootstrap` until it has an entry or a new incarnation. The mark is
+ *   persisted, or a restart would make it a normal voter.
  *
  * @module
  */
-import { becomeRejoining, hasWaited, haveResponded, rejoin } from "./rejoin_role.ts";
+import { becomeRejoining, emitOnce, hasWaited, haveResponded, rejoin } from "./rejoin_role.ts";
 import type { Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
-import type { PeerMessage, SenderInfo } from "../types.ts";
+import type { NodeId, PeerMessage } from "../types.ts";
 import { createRoleReason } from "../role_reasons.ts";
 
-/** Starts with an empty log if no peer has any prior state. Returns whether it did. */
+/**
+ * Starts with an empty log if no peer has any prior state. A server that knows of a cluster uid emits
+ * `bootstrapRefused` instead. Returns whether it did either.
+ */
 export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllResponded: boolean): boolean {
-  const isForced = state.options.isNewCluster === true;
+  const { isNewCluster: isForced = false, expectedUid = "" } = state.options;
   const hasSeenPriorState = [...role.responses.values()].some(({ diskState, term }) =>
     diskState !== "empty" && (diskState !== "intact" || term > 0)
   );
   if (!state.rules.mayBootstrap(isForced, hasSeenPriorState)) return false;
+  if (state.rules.refusesBootstrap(expectedUid !== "", role.heardUid !== "")) {
+    // The refusal stops the node, so wait even if bootstrap is forced. An unreachable voter may have the data.
+    if (!haveAllResponded) return false;
+    emitOnce(state, role, { kind: "bootstrapRefused", clusterUid: expectedUid || role.heardUid });
+    return true;
+  }
   if (!haveAllResponded && !(isForced && hasWaited(state, role) && haveResponded(role, role.contactedBy))) {
     return false;
   }
@@ -30,23 +49,61 @@ export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllRespo
   return true;
 }
 
+/** Reacts to a peer that shows a committed cluster uid, `senderUid`. Call it before handling the message. */
+export function handleClusterUid(state: ServerState, from: NodeId, senderUid: string): void {
+  const { role } = state;
+  if (role.name === "rejoining") return recordHeardUid(role, from, senderUid);
+  const ownUid = findLoggedUid(state);
+  if (ownUid === senderUid) return;
+  // A server that a leader has admitted, or that resumed from restored files, did not bootstrap. It votes only
+  // for a log that has everything it may have lost (`minCandidateLogEnd`). An admitted server has another uid
+  // only if it restarted before the leader's entries had replaced those that `dropForeignEntries` dropped.
+  const isAdmitted = state.incarnation > 0 && ownUid === "";
+  if (!state.rules.needsAdmission(isAdmitted || state.requiredLogEnd !== undefined)) return;
+  becomeRejoining(state, "damaged", createRoleReason("uidNotInLog"));
+}
+
+function recordHeardUid(role: Rejoining, from: NodeId, senderUid: string): void {
+  if (role.heardUid !== "") return;
+  role.heardUid = senderUid;
+  // In a cluster's first start, the sender may have reported an empty disk a moment ago. That response is
+  // outdated, and must not make this server refuse to bootstrap and stop.
+  role.responses.delete(from);
+}
+
+/**
+ * Drops the uncommitted entries of a log that lacks `clusterUid`, the uid of the cluster that has just
+ * admitted this server.
+ *
+ * They may come from a cluster that was bootstrapped by mistake. Both clusters start at index 1 in term 1, so
+ * the leader's consistency check could take them for its own. They are kept until the admission, because until
+ * then the stranger may be the peer, and this server's own cluster may have committed them.
+ */
+export function dropForeignEntries(state: ServerState, clusterUid: string): void {
+  const { commitIndex, log, rules } = state;
+  if (log.lastIndex > commitIndex && rules.dropsEntries(findLoggedUid(state) === clusterUid)) {
+    state.truncateAfter(commitIndex);
+  }
+}
+
+/** Returns the cluster uid in this server's log or snapshot, committed or not, or "" if there is none. */
+function findLoggedUid({ commitIndex, committedConfiguration, log, options }: ServerState): string {
+  // Without a commit, the configuration says nothing about the log: a joining server gets it from a peer.
+  if (commitIndex > 0 && committedConfiguration.clusterUid !== "") return committedConfiguration.clusterUid;
+  // The first leader logs the uid as soon as it is elected, so this loop is short.
+  for (let index = commitIndex + 1; index <= log.lastIndex; index++) {
+    const entry = log.entryAt(index);
+    if (entry?.kind === "configuration") return options.codec.decode(entry.data).clusterUid;
+  }
+  return "";
+}
+
 /** Switches to rejoining if bootstrap was forced and `message` shows that the cluster already existed. */
-export function maybeAbortForcedBootstrap(
-  state: ServerState,
-  message: PeerMessage,
-  { clusterUid = "" }: SenderInfo,
-): void {
+export function maybeAbortForcedBootstrap(state: ServerState, message: PeerMessage): void {
   const { suspicion } = state;
   if (suspicion?.kind !== "forcedBootstrap" || state.role.name === "rejoining") return;
   if (state.log.lastIndex > 0) return void (state.suspicion = undefined);
-  // A sender has a cluster uid only after it has seen a commit, so a uid proves that the cluster already
-  // existed. `showsPriorState` alone could miss that: it looks for entries from before this server's first
-  // vote, and that vote may have been for a delayed request from a very old term.
-  if (
-    state.rules.mayBootstrap(true, clusterUid !== "" || showsPriorState(message, suspicion.firstVoteTerm))
-  ) {
-    return;
-  }
+  if (state.rules.mayBootstrap(true, showsPriorState(message, suspicion.firstVoteTerm))) return;
   becomeRejoining(state, "damaged", createRoleReason("clusterExists"));
 }
 

@@ -52,7 +52,7 @@ import { findMember, isNewer, voterIds } from "../membership/configurations.ts";
 import { appendMembers, checkChangeAllowed } from "../membership/membership.ts";
 import { resetProgress } from "../replication/followers.ts";
 import { maybeAcceptFiles } from "./moved_cluster.ts";
-import { maybeBootstrap } from "./bootstrap.ts";
+import { dropForeignEntries, maybeBootstrap } from "./bootstrap.ts";
 import {
   emitOnce,
   hasUsableLog,
@@ -414,6 +414,7 @@ function startIncarnation(
   { term, incarnation, configurations: [committed] }: RejoinResponse,
 ): void {
   state.startIncarnation(term, leader, incarnation, state.rules.admissionTerm(committed?.term ?? 0));
+  if (committed !== undefined) dropForeignEntries(state, committed.clusterUid);
   // Use only this leader's configuration. Other responses may be from a different cluster, which a server
   // with an empty disk cannot detect.
   if (committed !== undefined && isNewer(committed, state.configurations.newest)) {

@@ -30,6 +30,7 @@ export function becomeRejoining(
     committed: state.committedConfiguration,
     others: [state.configurations.newest],
     isMixed: false,
+    heardUid: state.committedConfiguration.clusterUid,
     contactedBy: new Set(),
     startedMs: state.nowMs,
     retryDueMs: state.nowMs,
