@@ -552,9 +552,13 @@ export class QueueConsumer<T> {
     if (this.#unread === undefined) return;
     const { version, suspects: [suspect], records: carried } = this.#unread;
     const startMs = this.#calls.platform.now();
-    // Allow as long as for a command. On a slow link, one large message can outlast the client's timeout, and
-    // every retry would download it again from the start.
-    const options = { timeoutMs: COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
+    const slowMs = Math.max(MIN_SLOW_DOWNLOAD_MS, this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION);
+    // Nothing is renewed during the read, so give up on a slow node if another one can serve it. Otherwise, or
+    // if downloads stay slow, allow as long as for a command: every retry would start the download again.
+    const { readFrom, serverCount } = this.#calls.client;
+    const mayMove = readFrom === "any" && serverCount > 1 && !this.#wasDownloadSlow;
+    const options = { timeoutMs: mayMove ? slowMs : COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
+    this.#wasDownloadSlow = true; // in case the read times out
     // The response to the claim command may carry the claimed messages. Use them only if no renewal is due
     // yet. Otherwise the claim may have expired, so ask the cluster which messages the claim still holds.
     const records = carried !== undefined && startMs < this.#renewAtMs
@@ -568,7 +572,6 @@ export class QueueConsumer<T> {
       this.#outcomes.push({ action: "release", id: suspect, claim: version, error: "" });
     }
     const receivedMs = this.#calls.platform.now();
-    const slowMs = Math.max(MIN_SLOW_DOWNLOAD_MS, this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION);
     // Time only the read. A busy cluster delays the claim command too, and smaller batches would add to its
     // load. A slow link still shows if the command's response carried the messages: they arrive late and are
     // read again, and that read is slow, or returns nothing because the claim has expired.

@@ -10,11 +10,14 @@ import {
   type ClientPlatform,
   RpcCalls,
   RpcClient,
+  type ServerAddress,
 } from "../../../src/client/mod.ts";
 import { EventQueue } from "../../../sim/platform/event_queue.ts";
 import { decodePackets } from "../../../sim/workload/raw_client.ts";
 import { slowTest } from "../slow.ts";
 import { StoreCluster } from "./store_cluster.ts";
+
+const FAR_SERVER_DELAY_MS = 30;
 
 export class VirtualStore {
   readonly events = new EventQueue();
@@ -77,8 +80,13 @@ export class VirtualHost implements ClientPlatform {
   readonly rpc: RpcClient;
   requestDelayMs = 1;
   responseDelayMs = 1;
-  /** The bandwidth that the responses on all connections share. */
+  /** The bandwidth that the responses on all connections to one server share. */
   downloadBytesPerSecond = Infinity;
+  /**
+   * The port of the nearest server, if there is one. `downloadBytesPerSecond` then limits only its link, and the
+   * responses of the other servers take `FAR_SERVER_DELAY_MS` longer.
+   */
+  nearPort: number | undefined;
   /** A partitioned host loses all messages. */
   partitioned = false;
   /** What the client has printed. */
@@ -87,15 +95,19 @@ export class VirtualHost implements ClientPlatform {
   readonly timers = new Set<() => void>();
   /** A paused process runs no timers and reads no responses, but its clock advances. */
   #pausedUntilMs = -1;
-  /** When the responses sent so far will have been downloaded. */
-  #downloadedMs = 0;
+  /** When the responses sent so far will have been downloaded, by the server's port. */
+  readonly #downloadedMs = new Map<number, number>();
   readonly #store: VirtualStore;
   readonly #clockRate: number;
 
-  constructor(store: VirtualStore, clockRate = 1) {
+  constructor(
+    store: VirtualStore,
+    clockRate = 1,
+    options: Partial<ConstructorParameters<typeof RpcClient>[0]> = {},
+  ) {
     this.#store = store;
     this.#clockRate = clockRate;
-    this.rpc = new RpcClient({ servers: [{ host: "virtual", port: 1 }], platform: this });
+    this.rpc = new RpcClient({ servers: [{ host: "virtual", port: 1 }], platform: this, ...options });
     this.client = new Client(new RpcCalls(this.rpc, this));
   }
 
@@ -120,7 +132,7 @@ export class VirtualHost implements ClientPlatform {
     return () => this.timers.delete(timer);
   }
 
-  connect(): Promise<ByteStream> {
+  connect({ port }: ServerAddress): Promise<ByteStream> {
     const inbox: Uint8Array[] = [];
     let wake = () => {};
     // Each delivery takes the oldest message, so a connection stays FIFO when the delays change.
@@ -138,7 +150,7 @@ export class VirtualHost implements ClientPlatform {
         if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
         void this.#store.serve(packet.message, (message) => {
           const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
-          for (const { bytes, delayMs } of this.#download(frame)) {
+          for (const { bytes, delayMs } of this.#download(frame, port)) {
             responses.push(bytes);
             this.#schedule(this.responseDelayMs + delayMs, deliverResponse);
           }
@@ -163,14 +175,16 @@ export class VirtualHost implements ClientPlatform {
   }
 
   /** Splits a response into the chunks in which it arrives: on a slow link, ten a second. */
-  *#download(frame: Uint8Array): Generator<{ bytes: Uint8Array; delayMs: number }> {
+  *#download(frame: Uint8Array, port: number): Generator<{ bytes: Uint8Array; delayMs: number }> {
+    if (port !== (this.nearPort ?? port)) return yield { bytes: frame, delayMs: FAR_SERVER_DELAY_MS };
     const { nowMs } = this.#store.events;
     const chunkBytes = Math.ceil(this.downloadBytesPerSecond / 10);
     for (let start = 0; start < frame.length; start += chunkBytes) {
       const bytes = frame.subarray(start, start + chunkBytes);
       const durationMs = Math.round(1_000 * bytes.length / this.downloadBytesPerSecond);
-      this.#downloadedMs = Math.max(this.#downloadedMs, nowMs) + durationMs;
-      yield { bytes, delayMs: this.#downloadedMs - nowMs };
+      const downloadedMs = Math.max(this.#downloadedMs.get(port) ?? 0, nowMs) + durationMs;
+      this.#downloadedMs.set(port, downloadedMs);
+      yield { bytes, delayMs: downloadedMs - nowMs };
     }
   }
 
