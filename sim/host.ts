@@ -45,6 +45,7 @@ import {
 import { InstrumentedReplica } from "./checkers/instrumented_replica.ts";
 import { InstrumentedStorage } from "./checkers/instrumented_storage.ts";
 import { crashViolation, Violation } from "./checkers/violation.ts";
+import { isUnfinishedLastRecord } from "./checkers/durability_checker.ts";
 import { HostService } from "./etcd/host_service.ts";
 import type { HostStatus, HostWorld } from "./host_world.ts";
 import type { Mutant, MutantHooks } from "./mutant.ts";
@@ -100,6 +101,8 @@ export class Host {
    * file.
    */
   readonly flags = { rejoin: false, newCluster: false };
+  /** `cluster.expected_uid` at the next start. */
+  expectedUid: string | undefined;
   /** Supported feature levels, if a scenario has upgraded the node. */
   levels: readonly string[] | undefined;
   /** `storage.quota_bytes` at the next start. */
@@ -279,8 +282,10 @@ export class Host {
     const { truncatedBytes = 0, damage, copied } = storage instanceof DataDirectory ? storage.report : {};
     // A scenario may make the disk lie on purpose. If a mutant does, that is the bug to catch.
     const isDiskAtFault = this.disk.counts.lyingSync > 0 && !mutant?.lyingSync;
-    // Rejoining would hide the loss.
-    if (damage !== undefined && !this.disk.isTampered && !isDiskAtFault) {
+    if (damage !== undefined && isUnfinishedLastRecord(this.disk, damage)) {
+      this.#world.onUnfinishedRecord(this.id);
+    } else if (damage !== undefined && !this.disk.isTampered && !isDiskAtFault) {
+      // Rejoining would hide the loss.
       this.#report(
         new Violation("recovery-is-exact", `node ${this.id} corrupted its own files: ${damage.problem}`),
       );
@@ -659,12 +664,13 @@ function nodeOptions(
   node: NodeId,
   { heartbeatMs, electionTimeoutMs, lingerMs, segmentBytes, snapshotAfterBytes, hasTls }: Settings,
   members: Configuration,
-  { flags, quotaBytes }: Host,
+  { flags, quotaBytes, expectedUid }: Host,
 ): NodeOptions {
   return {
     config: {
       ...DEFAULTS,
       clusterId: CLUSTER,
+      expectedUid,
       // Optional because simulated clients have no TLS. Peers still use it.
       tls: hasTls ? { ca: "", optional: true } : undefined,
       heartbeatMs,

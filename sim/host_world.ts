@@ -38,6 +38,8 @@ export interface HostWorld {
   traceHost(node: NodeId, kind: number, text: () => string, error?: unknown): void;
   /** Called when a node starts a step of installing a peer's snapshot. */
   onInstallStep(node: NodeId): void;
+  /** Called when a node has to rejoin because of a write that it could not finish. */
+  onUnfinishedRecord(node: NodeId): void;
   countFault(kind: string): void;
   onEvent(node: NodeId, event: ReplicaEvent): void;
 }

@@ -240,6 +240,9 @@ export function livenessPhase(world: World, random: Random): void {
   while (!world.advanceUntil(() => isServed, LIVENESS_LIMIT_MS)) {
     startMs = world.queue.nowMs;
     if (world.membership.maybeMoveBack() || world.membership.maybeStartRemoved()) continue;
+    // All other damage is injected only if an intact majority remains. This kind shows when a node starts.
+    const down = world.nodes.filter((node) => !core.includes(node));
+    if (world.hasUnfinishedRecord && !world.membership.hasIntactMajority(down)) return;
     throw new Violation(
       "availability",
       `nodes ${core.join(", ")} served no write within ${LIVENESS_LIMIT_MS} ms`,

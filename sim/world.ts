@@ -4,7 +4,8 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse, PeerMessage } from "../packraft/mod.ts";
+import { concat } from "@std/bytes";
+import { type ClientRequest, type ClientResponse, encodePacket, type PeerMessage } from "../packraft/mod.ts";
 import {
   formatClientRequest,
   formatClientResponse,
@@ -88,6 +89,8 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
   readonly operator: Operator;
   readonly membership: Membership;
   readonly diskIntegrity: DiskIntegrity;
+  /** Whether a node has taken a write that it could not finish for damage (`isUnfinishedLastRecord`). */
+  hasUnfinishedRecord = false;
   readonly directories: Directories;
   readonly clients: SimClient[] = [];
   readonly storeClients: StoreClient[] = [];
@@ -120,6 +123,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     this.network = new Network(this.queue, new Random(seed, "network"), settings.network);
     this.streams = new Streams(this.queue, this.network);
     this.streams.bufferBytes = settings.socketBufferBytes ?? Infinity;
+    this.streams.duplicate = withoutProposeRequests;
     if (this.trace.isRecording) this.streams.onLost = (...lost) => this.#traceLoss(...lost);
     this.#processRandom = new Random(seed, "processes");
     this.#rawClient = new RawClient(
@@ -428,6 +432,11 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     if (isChanging) this.countFault("distantReadInMemberChange");
   }
 
+  onUnfinishedRecord(node: NodeId): void {
+    this.hasUnfinishedRecord = true;
+    this.diskIntegrity.markDamaged(node);
+  }
+
   countFault(kind: string): void {
     this.faultCounts[kind] = (this.faultCounts[kind] ?? 0) + 1;
   }
@@ -559,4 +568,15 @@ function flipBit(disk: SimDisk, random: Random, target?: FlipTarget): boolean {
   if (path === undefined) throw new RangeError(`there is no ${target.kind} to damage`);
   disk.flipBit(path, target.offsetOf(disk.durableDataBytes(path)));
   return true;
+}
+
+/**
+ * Returns a duplicated write without its ProposeRequests. A real node sends each of them at most once, and
+ * relies on that: when the leader rejects one, the node reports that the write was not applied.
+ */
+function withoutProposeRequests(from: NodeId, to: NodeId, bytes: Uint8Array): Uint8Array {
+  if (from === 0 || to === 0) return bytes; // client traffic
+  const packets = [...decodePackets(bytes)];
+  const kept = packets.filter(({ message }) => message.type !== "ProposeRequest");
+  return kept.length === packets.length ? bytes : concat(kept.map((packet) => encodePacket(packet)));
 }

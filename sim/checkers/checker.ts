@@ -118,6 +118,11 @@ export class Checker {
     return this.#committed.length;
   }
 
+  /** The committed cluster uid; "" before there is one. */
+  get clusterUid(): string {
+    return this.#members.newest.clusterUid;
+  }
+
   /** The latest committed configuration, followed by any later ones in any log. */
   activeConfigurations(): Configuration[] {
     return this.#members.active([...this.#nodes.values()].flatMap(({ durable, lost }) => [durable, lost]));

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { decodeMembership } from "../../packraft/mod.ts";
 import { type Configuration, isNewer, type NodeId } from "../../src/raft/mod.ts";
 import type { Checker } from "./checker.ts";
 import type { Host } from "../host.ts";
@@ -55,18 +56,38 @@ export class DiskIntegrity {
     });
   }
 
-  /** Nodes with an empty log, which cannot know that the cluster has bootstrapped. */
+  /**
+   * Nodes that may yet have to rejoin, because their log is empty or lacks a cluster uid that is committed or
+   * may become so.
+   */
   get notBootstrapped(): NodeId[] {
-    return this.#world.nodes.filter((node) => this.#world.checker.diskOf(node).durable.length === 0);
+    const { nodes, checker } = this.#world;
+    const uids = checker.clusterUid === ""
+      ? checker.activeConfigurations().map(({ clusterUid }) => clusterUid)
+      : [checker.clusterUid];
+    return nodes.filter((node) =>
+      checker.diskOf(node).durable.length === 0 || uids.some((uid) => this.#needsAdmission(node, uid))
+    );
   }
 
   /**
    * Whether its disk state forces the node to rejoin, at the latest when it learns of an existing cluster.
    */
   needsRejoin(node: NodeId): boolean {
-    const { isBlank, hardState, durable } = this.#world.checker.diskOf(node);
+    const { checker } = this.#world;
+    const { isBlank, hardState, durable } = checker.diskOf(node);
     const suspicion = hardState.suspicion?.kind;
-    return isBlank || suspicion === "rolledBack" || (suspicion === "forcedBootstrap" && durable.length === 0);
+    return isBlank || suspicion === "rolledBack" ||
+      (suspicion === "forcedBootstrap" && durable.length === 0) ||
+      this.#needsAdmission(node, checker.clusterUid);
+  }
+
+  /** Whether the node must rejoin once a peer shows `clusterUid` as committed (`src/raft/rejoin/bootstrap.ts`). */
+  #needsAdmission(node: NodeId, clusterUid: string): boolean {
+    const { hardState: { incarnation = 0, requiredLogEnd }, durable } = this.#world.checker.diskOf(node);
+    if (clusterUid === "" || requiredLogEnd !== undefined) return false;
+    const first = durable.find(({ kind }) => kind === "configuration");
+    return first === undefined ? incarnation === 0 : decodeMembership(first.data).clusterUid !== clusterUid;
   }
 
   /** Whether a node has durably recorded its cluster uid. */

@@ -5,7 +5,13 @@
  */
 import type { Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { HardState, NodeId } from "../../src/raft/mod.ts";
+import type { Damage } from "../../src/storage/errors.ts";
+import { RECORD_HEADER_BYTES, recordBytes } from "../../src/storage/wal/log_format.ts";
+import type { SimDisk } from "../platform/mod.ts";
 import { Violation } from "./violation.ts";
+
+/** Where a record's header has the length of its body (`log_format.ts`). */
+const BODY_LENGTH_OFFSET = 4;
 
 /** A model of a node's durable state. */
 export interface DiskRecord {
@@ -69,4 +75,20 @@ function findViolation(
 
 function termViolation(term: number): string {
   return `sends term ${term} before it is`;
+}
+
+/**
+ * Whether `damage` is the one kind that a node may find in files that only it has written. A short write that
+ * was never continued has left part of a record, and that record ends exactly where the preallocated space
+ * does. The reader cannot tell that from a file's damaged last record (`docs/internals/data-directory.md`).
+ */
+export function isUnfinishedLastRecord(disk: SimDisk, { path, offset }: Damage): boolean {
+  const writtenEnd = disk.shortWriteEnd(path);
+  if (writtenEnd === undefined || writtenEnd <= offset) return false;
+  const bytes = disk.read(path);
+  // Without its whole header, a record's length is unknown, and the reader considers the header alone.
+  const lengthBytes = writtenEnd < offset + RECORD_HEADER_BYTES
+    ? RECORD_HEADER_BYTES
+    : recordBytes(new DataView(bytes.buffer).getUint32(offset + BODY_LENGTH_OFFSET));
+  return offset + lengthBytes === bytes.length && writtenEnd < bytes.length;
 }

@@ -67,9 +67,13 @@ export class DirectorySteps {
     this.#world.force({ kind: "restore", node, as });
   }
 
-  /** Stops a node and swaps its directory with a second one, which is initially empty. */
+  /**
+   * Stops a node and swaps its directory with a second one, which is initially empty. A node that has halted
+   * may then start again.
+   */
   swap(node: NodeId): void {
     this.#world.force({ kind: "otherDirectory", node });
+    this.#world.host(node).allowStart();
   }
 
   /**
@@ -114,6 +118,13 @@ export class DirectorySteps {
    */
   leaveFlag(node: NodeId, flag: "rejoin" | "newCluster"): void {
     this.#world.force({ kind: "flagLeft", node, flag, isLeft: true });
+  }
+
+  /** Sets the node's `expected_uid` to the cluster's committed uid, from its next start. */
+  pinClusterUid(node: NodeId): void {
+    const { clusterUid } = this.#world.checker;
+    if (clusterUid === "") throw new Error("the cluster has no uid yet");
+    this.#world.host(node).expectedUid = clusterUid;
   }
 
   /** Stops a node and gives it a copy of the directory of node `of`; 0 restores its own. */

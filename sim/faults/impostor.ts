@@ -59,6 +59,7 @@ export class Impostor {
       traceHost: (id, kind, text) => traceHost(id, kind, () => `(foreign) ${text()}`),
       onEvent: () => {},
       onInstallStep: () => {},
+      onUnfinishedRecord: () => {},
       countFault: () => {},
     };
     const wall = new WallClock(queue, new Random(node, "wall clock of another cluster"), false);

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Configuration, NodeId, Persist } from "../../src/raft/mod.ts";
+import type { RaftLog } from "../../src/raft/log/log.ts";
 import type { Mutant } from "../mutant.ts";
 
 function findIncarnation({ members }: Configuration, node: NodeId): number | undefined {
@@ -117,7 +118,47 @@ export const INCARNATION_MUTANTS: readonly Mutant[] = [
     summary: "--new-cluster overrides evidence of an existing cluster",
     origin: "a flag left in a unit file",
     rules: { mayBootstrap: (isForced, hasSeenPriorState) => isForced || !hasSeenPriorState },
-    scenario: "flags-left",
+    scenario: "forced-bootstrap-restart",
+  },
+  {
+    name: "expected-uid-ignored",
+    summary: "a node with expected_uid bootstraps a new cluster",
+    origin: "drafty: the setting was checked only after the first commit",
+    rules: { refusesBootstrap: (_hasExpectedUid, hasHeardUid) => hasHeardUid },
+    scenario: "pinned-and-empty",
+  },
+  {
+    name: "heard-uid-forgotten",
+    summary: "an empty node forgets its cluster when the peer that showed it reports an empty disk",
+    origin: "drafty: only each peer's latest response counted",
+    rules: { refusesBootstrap: (hasExpectedUid) => hasExpectedUid },
+    scenario: "uid-heard-before-empty",
+  },
+  {
+    name: "bootstrap-is-final",
+    summary: "a node that bootstrapped by mistake votes in the cluster that it should have rejoined",
+    origin: "drafty: only a forced bootstrap was provisional",
+    rules: { needsAdmission: () => false },
+    scenario: "mistaken-bootstrap",
+  },
+  {
+    name: "foreign-entries-kept",
+    summary: "an admitted node keeps the entries of another cluster",
+    origin: "Log Matching, which holds only within one cluster",
+    rules: { dropsEntries: () => false },
+    scenario: "uid-never-committed",
+  },
+  {
+    name: "foreign-entries-dropped-early",
+    summary: "a node drops its entries as soon as a peer shows another cluster uid",
+    origin: "trusting a peer that may be the stranger",
+    hooks: () => ({
+      receive: (message, _from, { role, commitIndex, log }) => {
+        if (role === "rejoining" && commitIndex === 0) (log as RaftLog).truncateAfter(0);
+        return message;
+      },
+    }),
+    scenario: "uid-never-committed",
   },
   {
     name: "forced-bootstrap-not-persisted",

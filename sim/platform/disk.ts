@@ -340,6 +340,11 @@ export class SimDisk implements FileSystem {
     return this.#file("stat", path).durableBytes().findLastIndex((byte) => byte !== 0) + 1;
   }
 
+  /** The offset at which the latest write to a file stopped, if it was a short one. */
+  shortWriteEnd(path: string): number | undefined {
+    return this.#find(path)?.shortWriteEnd;
+  }
+
   /** The paths of all files, sorted. */
   paths(): string[] {
     return [...this.#directories].flatMap(([path, { names }]) => [...names.keys()].map((n) => `${path}/${n}`))
@@ -424,6 +429,7 @@ export class SimDisk implements FileSystem {
     // The kernel copies whole words, and only the end of the file can show that it stopped inside one.
     if (offset + count < sizeBytes) count = Math.min(bytes.length, count + (-(offset + count) & 7));
     file.write(count < bytes.length ? bytes.subarray(0, count) : bytes, offset);
+    if (count < bytes.length) file.shortWriteEnd = offset + count;
     this.#usedBytes += file.sizeBytes - sizeBytes;
     return count;
   }

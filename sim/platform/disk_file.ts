@@ -41,6 +41,8 @@ export class SimFile {
   /** Unique per file, like an inode number. */
   readonly identity: number;
   mode = 0o600;
+  /** The offset at which the latest write stopped, if it was a short one. */
+  shortWriteEnd: number | undefined;
   readonly #cache = new Contents();
   readonly #disk = new Contents();
   /** The ranges written since the last fsync, in order of writing. */
@@ -76,6 +78,7 @@ export class SimFile {
   }
 
   write(bytes: Uint8Array, offset = this.sizeBytes): void {
+    this.shortWriteEnd = undefined;
     this.#cache.write(bytes, offset);
     this.#dirty.push({ from: offset, to: offset + bytes.length });
   }
@@ -104,6 +107,7 @@ export class SimFile {
     const image = new SimFile(this.identity);
     image.write(this.bytes());
     image.mode = this.mode;
+    image.shortWriteEnd = this.shortWriteEnd;
     image.sync();
     return image;
   }

@@ -80,6 +80,8 @@ export class Streams {
   interceptor: WriteInterceptor | undefined;
   /** Divides an unreliable write into parts that travel independently. */
   split: ((bytes: Uint8Array) => Uint8Array[]) | undefined;
+  /** Returns what remains of an unreliable write when the network delivers it for the second time. */
+  duplicate: ((from: HostId, to: HostId, bytes: Uint8Array) => Uint8Array) | undefined;
   /** The socket buffer of new reliable connections. A small one causes partial writes. */
   bufferBytes = Infinity;
   /** Called for each unreliable write that the network drops. */
@@ -236,11 +238,17 @@ export class Streams {
     const { onLost } = this;
     const departMs = Math.max(from.trueMs, this.#queue.nowMs);
     for (const part of this.split?.(bytes) ?? [bytes]) {
+      let hasArrived = false;
+      const arrive = () => {
+        const arrived = hasArrived ? this.duplicate?.(from.hostId, to, part) ?? part : part;
+        hasArrived = true;
+        if (arrived.length > 0) deliver(arrived);
+      };
       this.#network.send(
         from.hostId,
         to,
         departMs,
-        () => deliver(part),
+        arrive,
         onLost && ((reason) => onLost(from.hostId, to, part, reason)),
         part,
       );

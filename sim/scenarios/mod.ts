@@ -10,7 +10,7 @@ import { SLOW_SCENARIOS } from "../slow/scenarios.ts";
 import { REMOVAL_SCENARIOS } from "./removals.ts";
 import { DIRECTORY_SCENARIOS } from "./directories.ts";
 import { DISK_SCENARIOS } from "./disks.ts";
-import { FLAG_SCENARIOS } from "./flags.ts";
+import { BOOTSTRAP_SCENARIOS } from "./bootstrap.ts";
 import { MEMBER_SCENARIOS } from "./members.ts";
 import { MOVE_SCENARIOS } from "./moves.ts";
 import { NETWORK_SCENARIOS } from "./networks.ts";
@@ -41,7 +41,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...DISK_SCENARIOS,
   ...DIRECTORY_SCENARIOS,
   ...SEGMENT_SCENARIOS,
-  ...FLAG_SCENARIOS,
+  ...BOOTSTRAP_SCENARIOS,
   ...STALE_REJOIN_SCENARIOS,
   ...SNAPSHOT_SCENARIOS,
   ...UNLOADED_SCENARIOS,

@@ -260,6 +260,7 @@ export const STALE_REJOIN_SCENARIOS = [
     source: "drafty",
   }, (c) => {
     c.elect();
+    c.settle(); // a node without the cluster uid would have to rejoin too
     for (let round = 1; round <= 8; round++) {
       const loses = c.random.pick(c.nodes);
       const entries = c.drop((message, _from, to) => hasEntries(message) && to === loses);

@@ -80,6 +80,7 @@ export const UNLOADED_SCENARIOS = [
     settings: ON_DISK,
   }, (c) => {
     c.elect(1);
+    c.settle(); // without the cluster uid, node 3 would have to rejoin
     c.crash(3);
     writeMany(c, "old");
     c.snapshot(1);
@@ -140,6 +141,7 @@ export const UNLOADED_SCENARIOS = [
     settings: { ...ON_DISK, maxAppendBytes: 1_100, maxInflightAppends: 32 },
   }, (c) => {
     c.elect(1);
+    c.settle(); // without the cluster uid, node 3 would have to rejoin
     c.crash(3);
     writeMany(c, "old");
     c.restart(3);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { Random } from "../../sim/platform/random.ts";
 import { addressAt } from "../../sim/bootstrap.ts";
 import { livenessPhase } from "../../sim/run.ts";
@@ -12,6 +12,9 @@ import { SETTINGS } from "../../sim/dsl/scenario.ts";
 import type { Settings } from "../../sim/settings.ts";
 import { ScenarioContext } from "../../sim/dsl/context.ts";
 import { World } from "../../sim/world.ts";
+import { ANONYMOUS } from "../../src/auth/mod.ts";
+import { encodeCommand } from "../../src/calls/mod.ts";
+import { LoggedCommand } from "../../src/state_machine/mod.ts";
 import { slowTest } from "../support/slow.ts";
 
 /** Creates a world with fixed scenario settings, and its scenario context. */
@@ -150,3 +153,65 @@ Deno.test("a node that bootstrapped alone never loses its disk, even after the c
   c.advance(1_000);
   assertEquals(c.nodes.map((node) => world.mayLoseData(node)), [false, true, true]);
 });
+
+// ---------------------------------------------------------------------------------- network and disk
+
+// The history of seed 121048728: the leader rejects one copy of a forwarded write, and applies the other.
+Deno.test("the network does not duplicate a ProposeRequest, so a rejected write has no effect", () => {
+  const { world, c } = createScenario({ nodes: 3, etcdClients: 1 });
+  c.elect(1);
+  c.settle();
+  c.fill(1);
+  c.startPut("x", "shows the leader that its disk is full", { at: 1 });
+  c.advance(20);
+
+  c.network({ duplicate: 1, replayUpToMs: 10_000 });
+  const clientId = new Uint8Array(16).fill(7);
+  const command = encodeCommand("grantLease", { ttlMs: 60_000 });
+  const write = { type: "SubmitRequest", clientId, sequence: 1, acknowledgedUpTo: 0, command } as const;
+  const presence = { isClosed: false, hasHungUp: true }; // so node 2 makes only one attempt
+  const limits = { deadlineMs: Infinity, signal: new AbortController().signal, presence };
+  const outcomes: unknown[] = [];
+  c.service(2).reader.backend.write(ANONYMOUS, write, limits, (outcome, isInDoubt) => {
+    outcomes.push([outcome.type === "ErrorResponse" && outcome.code, isInDoubt]);
+  });
+  c.until("the write has an outcome", () => outcomes.length > 0);
+  assertEquals(outcomes, [["noSpace", false]]);
+
+  c.network({ duplicate: 0 });
+  c.free(1);
+  c.advance(10_000);
+  c.put("x", "shows that writes work again");
+  for (let index = 1; index <= world.checker.committedUpTo; index++) {
+    const entry = world.checker.appliedAt(index);
+    if (entry?.kind === "command") assertNotEquals(new LoggedCommand(entry).clientId, clientId);
+  }
+});
+
+// The history of seed 123040998: a short write and then an I/O error leave part of a record.
+for (const isOtherNodeWiped of [false, true]) {
+  const also = isOtherNodeWiped ? ", even if that leaves no intact majority" : "";
+  Deno.test(`a node may take an unfinished record at the end of its preallocated space for damage${also}`, () => {
+    // Try every length, since only one makes the record end there. The others are ordinary torn writes.
+    const damagingLengths = [];
+    for (let valueBytes = 0; valueBytes < 400; valueBytes += 8) {
+      const { world, c } = createScenario({ nodes: 3, segmentBytes: 2_048 });
+      c.elect(1);
+      c.settle();
+      if (isOtherNodeWiped) c.wipe(2);
+      c.disk(3, { shortWrite: 1 });
+      c.failAt(3, 2);
+      c.startPut("x", "v".repeat(valueBytes), { at: 1 });
+      c.until("node 3 has exited", () => !c.isUp(3));
+      c.disk(3, { shortWrite: 0 });
+      c.restart(3);
+      c.advance(1);
+      assertEquals(c.role(3) === "rejoining", world.hasUnfinishedRecord);
+      if (!world.hasUnfinishedRecord) continue;
+      damagingLengths.push(valueBytes);
+      assertEquals(world.diskIntegrity.intact.includes(3), false);
+      livenessPhase(world, new Random(1, "liveness"));
+    }
+    assertEquals(damagingLengths.length, 1);
+  });
+}

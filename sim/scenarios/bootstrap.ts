@@ -1,0 +1,373 @@
+/**
+ * Scenarios for bootstrap, above all one that happens by mistake, and for the flags meant for a single start:
+ * `--new-cluster` and `--rejoin`.
+ *
+ * @module
+ */
+import type { NodeId } from "../../src/raft/mod.ts";
+import { initialConfiguration } from "../bootstrap.ts";
+import { scenario } from "../dsl/scenario.ts";
+import type { ScenarioContext } from "../dsl/context.ts";
+import { hasEntries } from "./filters.ts";
+
+/**
+ * Nodes 1 and 3 commit a write that node 2 lacks. Node 1 crashes, and node 3 is wiped and bootstraps alone.
+ */
+function loseWriteAndBootstrap(c: ScenarioContext): void {
+  c.isolate(2);
+  c.put("x", "1");
+  c.crash(1);
+  c.directories.leaveFlag(3, "newCluster");
+  c.wipe(3);
+  c.restart(3);
+  c.until("node 3 has bootstrapped", () => c.role(3) === "preCandidate");
+}
+
+/** Elects node 1. The node `unaware` stores the cluster uid, but is cut off before it learns of any commit. */
+function electAndHideCommit(c: ScenarioContext, unaware: NodeId): void {
+  const commits = c.drop((message, _, to) =>
+    to === unaware && message.type === "AppendEntriesRequest" && message.leaderCommit > 0
+  );
+  c.elect(1);
+  c.until(`node ${unaware} has stored the uid`, () => c.terms(unaware).length === 2 && c.isDurable(unaware));
+  c.isolate(unaware);
+  commits.stop();
+}
+
+/** Commits a write that the nodes in `lagging` lack, and then cuts the power of the whole cluster. */
+function writeAndLosePower(c: ScenarioContext, lagging: readonly NodeId[]): void {
+  c.elect(1);
+  c.settle();
+  for (const node of lagging) c.isolate(node);
+  c.put("x", "1", { at: 1 });
+  c.cutPower(...c.nodes);
+  c.advance(100); // drain the in-flight messages
+  c.heal();
+}
+
+/** Starts a node on its other directory, which is empty at first, and lets it run for `forMs`. */
+function swapAndStart(c: ScenarioContext, node: NodeId, forMs: number): void {
+  c.directories.swap(node);
+  c.restart(node);
+  c.advance(forMs);
+}
+
+/**
+ * After a power cut, all or most nodes start without their volumes, and then get them back one at a time. The
+ * seed chooses the nodes, the order, and which of them have `expected_uid` or `--new-cluster`.
+ */
+function startWithoutVolumes(c: ScenarioContext): void {
+  const { nodes, random } = c;
+  const minority = Math.floor(nodes.length / 2);
+  const pauseMs = () => random.pick([20, 200, 2_000, 2_000]);
+  writeAndLosePower(c, random.shuffled(nodes.slice(1)).slice(0, minority));
+  const pinnedRatio = random.pick([0, 0, 0.5, 1]);
+  for (const node of nodes) {
+    if (random.chance(pinnedRatio)) c.directories.pinClusterUid(node);
+    if (random.chance(0.2)) c.directories.leaveFlag(node, "newCluster");
+  }
+  const mountedCount = random.chance(0.7) ? 0 : 1 + random.below(minority);
+  const unmounted = new Set(random.shuffled(nodes).slice(mountedCount));
+  // Empty nodes that elect a leader form a second cluster, which the checker cannot tell from the first.
+  c.drop(({ type }, from, to) => type === "PreVoteRequest" && unmounted.has(from) && unmounted.has(to));
+  for (const node of unmounted) {
+    swapAndStart(c, node, pauseMs());
+    if (random.chance(0.3)) c.crash(node);
+  }
+  for (const node of random.shuffled(nodes)) {
+    if (unmounted.delete(node)) c.directories.swap(node);
+    c.restart(node);
+    c.advance(pauseMs());
+  }
+  c.expectEqual("x", c.get("x"), "1");
+}
+
+export const BOOTSTRAP_SCENARIOS = [
+  scenario("volumes-not-mounted", {
+    nodes: 3,
+    description: "no write is lost if all or most nodes start on empty directories by mistake",
+    source: "volumes that were not mounted after a power cut",
+  }, startWithoutVolumes),
+
+  scenario("volumes-not-mounted-of-five", {
+    nodes: 5,
+    description: "no write is lost if all or most of five nodes start on empty directories by mistake",
+    source: "volumes that were not mounted after a power cut",
+  }, startWithoutVolumes),
+
+  scenario("mistaken-bootstrap", {
+    nodes: 3,
+    description: "a node that bootstrapped by mistake does not elect a node that lacks a write",
+    source: "volumes that were not mounted after a power cut",
+  }, (c) => {
+    writeAndLosePower(c, [2]);
+    swapAndStart(c, 3, 0);
+    for (const node of [1, 2]) {
+      swapAndStart(c, node, 100);
+      c.crash(node);
+    }
+    c.until("node 3 has bootstrapped", () => c.role(3) === "preCandidate");
+    swapAndStart(c, 2, 3_000);
+    c.expectEqual("the role of node 3", c.role(3), "rejoining");
+    swapAndStart(c, 1, 0);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+    c.expectEqual("x", c.get("x"), "1");
+  }),
+
+  scenario("pinned-and-empty", {
+    nodes: 3,
+    description: "a node with expected_uid does not bootstrap, and exits once all voters look empty",
+    source: "volumes that were not mounted after a power cut",
+  }, (c) => {
+    writeAndLosePower(c, [2]);
+    c.directories.pinClusterUid(3);
+    c.directories.leaveFlag(3, "newCluster");
+    swapAndStart(c, 3, 2_000);
+    c.expectEqual("the role of node 3 while the others are down", c.role(3), "rejoining");
+    for (const node of [1, 2]) {
+      swapAndStart(c, node, 100);
+      c.crash(node);
+    }
+    c.expect("node 3 has exited", !c.isUp(3), c.role(3));
+    for (const node of c.nodes) swapAndStart(c, node, 0);
+    c.expectEqual("x", c.get("x"), "1");
+  }),
+
+  scenario("uid-heard-before-empty", {
+    nodes: 3,
+    description:
+      "a node that has heard of a cluster uid does not bootstrap, even if that peer is empty later",
+    source: "volumes that were not mounted after a power cut",
+  }, (c) => {
+    writeAndLosePower(c, [2]);
+    swapAndStart(c, 3, 0);
+    c.restart(1);
+    c.advance(200);
+    for (const node of [1, 2]) {
+      swapAndStart(c, node, 100);
+      c.crash(node);
+    }
+    c.expect("node 3 has exited", !c.isUp(3), c.role(3));
+    for (const node of c.nodes) swapAndStart(c, node, 0);
+    c.expectEqual("x", c.get("x"), "1");
+  }),
+
+  scenario("uid-never-committed", {
+    nodes: 3,
+    description:
+      "a node whose log has another cluster uid keeps that log until it is admitted, and no longer",
+    source: "drafty",
+  }, (c) => {
+    const entries = c.drop((message, from, to) => hasEntries(message) && (from === 1 || to === 1));
+    c.elect(1);
+    c.until("node 1 has stored its uid", () => c.isDurable(1));
+    const ownLog = c.terms(1);
+    c.crash(1);
+    c.elect(2);
+    c.put("x", "1", { at: 2 });
+    // The entries are dropped only in memory, so the second start finds them again.
+    for (let start = 1; start <= 2; start++) {
+      const admissions = c.drop((message) => message.type === "RejoinResponse" && message.isAdmitted);
+      c.restart(1);
+      c.until("the leader has admitted node 1", () => admissions.count > 0);
+      c.expectEqual("the log of node 1 before it knows of its admission", c.terms(1), ownLog);
+      admissions.stop();
+      c.until("node 1 follows", () => c.role(1) === "follower");
+      c.expectEqual("the log of node 1 after its admission", c.terms(1), []);
+      c.advance(200);
+    }
+    entries.stop();
+    c.until("node 1 has caught up", () => c.hasCaughtUp(1));
+  }),
+
+  scenario("impostor-meets-early-image", {
+    nodes: 3,
+    description: "a node that was rolled back to before it knew of a commit does not follow another cluster",
+    source: "drafty: seed 61300049",
+  }, (c) => {
+    electAndHideCommit(c, 3);
+    c.directories.backUp(3);
+    c.heal();
+    c.put("x", "1");
+    c.settle();
+    const impostor = c.directories.replaceWithForeignNode(2);
+    c.cutBoth(1, 3);
+    c.directories.restore(3, "image");
+    c.restart(3);
+    c.advance(3_000);
+    c.expectEqual("the role of node 3", c.role(3), "rejoining");
+    impostor.stop();
+    c.heal();
+    c.restart(2);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+    c.expectEqual("x", c.get("x", { at: 3 }), "1");
+  }),
+
+  scenario("flags-left", {
+    nodes: 3,
+    description: "leaving --new-cluster or --rejoin in a unit file loses no data",
+    source: "a unit file that was written for the first start",
+  }, (c) => {
+    for (const node of c.nodes) c.directories.leaveFlag(node, "newCluster");
+    c.elect(1);
+    c.put("x", "0");
+    c.cutPower(...c.nodes);
+    c.restart(...c.nodes);
+    c.expectEqual("x after a full restart", c.get("x"), "0");
+    c.elect(1);
+    c.settle();
+    c.crash(3);
+    c.put("x", "1", { at: 1 });
+    c.wipe(2);
+    c.crash(1);
+    c.restart(2, 3);
+    c.advance(3_000);
+    c.expectEqual("the leader while one node lacks a write and the other has lost it", c.leader, 0);
+    c.restart(1);
+    c.until("node 2 has caught up", () => c.hasCaughtUp(2));
+    c.expectEqual("x", c.get("x"), "1");
+
+    c.directories.leaveFlag(2, "rejoin");
+    for (let round = 0; round < 3; round++) {
+      c.restart(2);
+      c.until("node 2 has rejoined", () => c.hasCaughtUp(2));
+      c.put("x", `${round}`);
+    }
+  }),
+
+  scenario("forced-bootstrap-restart", {
+    nodes: 3,
+    description:
+      "a wiped node that bootstrapped alone with --new-cluster elects no leader, even after a restart",
+    source: "a unit file that was written for the first start",
+  }, (c) => {
+    electAndHideCommit(c, 2); // so node 2 shows no uid, and only the mark stops node 3
+    loseWriteAndBootstrap(c);
+    // Restart once before and once after it learns of the existing cluster.
+    for (let round = 0; round < 2; round++) {
+      c.restart(3);
+      c.heal();
+      c.advance(3_000);
+      c.expectEqual("the leader while one node lacks a write and the other has lost it", c.leader, 0);
+    }
+    c.restart(1);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+    c.expectEqual("x", c.get("x"), "1");
+  }),
+
+  scenario("forced-bootstrap-late-vote", {
+    nodes: 3,
+    description:
+      "a delayed vote request from the first election does not convince a wiped node that the cluster is new",
+    source: "a unit file that was written for the first start",
+  }, (c) => {
+    const late = c.hold(({ type }, from, to) => type === "RequestVoteRequest" && from === 1 && to === 3);
+    c.elect(1);
+    c.settle();
+    loseWriteAndBootstrap(c);
+    late.release();
+    c.advance(50);
+    c.heal();
+    c.advance(3_000);
+    c.restart(1);
+    c.expectEqual("x", c.get("x"), "1");
+  }),
+
+  scenario("forced-bootstrap-rejoin-request", {
+    nodes: 3,
+    description:
+      "a node that bootstrapped alone with --new-cluster detects the existing cluster from a rejoin request",
+    source: "a unit file that was written for the first start",
+  }, (c) => {
+    electAndHideCommit(c, 2);
+    c.put("x", "1", { at: 1 });
+    c.advance(1_500);
+    c.directories.backUp(1);
+    c.crash(1);
+    c.advance(100); // drain node 1's in-flight messages
+    c.directories.leaveFlag(3, "newCluster");
+    c.wipe(3);
+    c.restart(3);
+    c.until("node 3 has bootstrapped", () => c.role(3) === "preCandidate");
+    c.directories.restore(1, "copies");
+    c.restart(1);
+    c.advance(1_000);
+    c.expectEqual("the role of node 3", c.role(3), "rejoining");
+    c.heal();
+    c.expectEqual("x", c.get("x"), "1");
+  }),
+
+  scenario("backups-from-bootstrap", {
+    nodes: 3,
+    description: "a cluster can be restored even if two backups date from just after a forced bootstrap",
+    source: "drafty",
+    settings: { isBootstrapped: false },
+  }, (c) => {
+    c.crash(...c.nodes);
+    for (const node of [2, 3]) {
+      c.advance(100); // drain in-flight messages so that each node starts alone
+      c.directories.leaveFlag(node, "newCluster");
+      c.restart(node);
+      c.until(`node ${node} has bootstrapped`, () => c.role(node) === "preCandidate");
+      c.directories.backUp(node);
+      c.crash(node);
+    }
+    c.restart(...c.nodes);
+    c.elect(1);
+    c.put("x", "1");
+    c.advance(1_500);
+    c.directories.backUp(1);
+    for (const node of c.nodes) c.directories.restore(node, "copies");
+    c.restart(...c.nodes);
+    c.expectEqual("x", c.get("x"), "1");
+  }),
+
+  scenario("first-append-missed", {
+    nodes: 3,
+    description:
+      "two of three nodes started with --new-cluster make progress even if one missed the first entries",
+    source: "drafty",
+    settings: { isBootstrapped: false },
+  }, (c) => {
+    c.crash(...c.nodes);
+    c.advance(100); // drain node 3's in-flight messages
+    const entries = c.drop(hasEntries);
+    for (const node of [1, 2]) {
+      c.directories.leaveFlag(node, "newCluster");
+      c.restart(node);
+    }
+    c.until("one of the two is the leader", () => c.leader !== 0);
+    c.advance(200); // heartbeats refer to the dropped entries
+    c.restart(1, 2);
+    entries.stop();
+    // A failed election moves both nodes past the term of the first vote.
+    const votes = c.drop(({ type }) => type === "RequestVoteRequest");
+    c.until("a vote request is lost", () => votes.count > 0);
+    votes.stop();
+    c.put("x", "1");
+    c.restart(3);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+  }),
+
+  scenario("wiped-first-node", {
+    nodes: 1,
+    description:
+      "the wiped first node of a grown cluster does not bootstrap a second cluster, despite --new-cluster",
+    source: "drafty",
+    settings: { spares: 2 },
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "old");
+    for (const node of [2, 3]) {
+      c.members.add(node);
+      c.until(`node ${node} is a voter`, () => c.members.votersOf(1).includes(node));
+    }
+    c.settle();
+    c.directories.leaveFlag(1, "newCluster");
+    c.wipe(1);
+    c.advance(2_000);
+    c.members.startWith(1, initialConfiguration(1));
+    c.until("node 1 follows", () => c.role(1) === "follower" && c.hasCaughtUp(1));
+    c.expectEqual("x", c.get("x", { at: 1 }), "old");
+  }),
+];
