@@ -143,6 +143,11 @@ testExplainCluster(golden, "too-few-voters", [
   report(3, { leader: 0, ...reasonFields("higherTerm", 1, 3) }),
 ]);
 
+testExplainCluster(golden, "founder-without-uid", [
+  report(2, { ...PRE_CANDIDATE, roleMs: 3_900, votes: [{ id: 1, ...NO_VOTE }, { id: 3, ...NO_VOTE }] }),
+  report(3, { role: "rejoining", ...reasonFields("uidNotInLog"), leader: 0, lastLogIndex: 0 }),
+]);
+
 Deno.test("explainCluster() does not mention other voters in a single-voter cluster", () => {
   const alone = report(1, {
     role: "rejoining",

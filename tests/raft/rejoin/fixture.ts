@@ -32,6 +32,7 @@ export interface RejoinFixtureOptions {
   readonly entries?: readonly Entry[];
   readonly commitIndex?: number;
   readonly isNewCluster?: boolean;
+  readonly expectedUid?: string;
 }
 
 /** A disk in term 2 with two entries, the first of them committed. */
@@ -55,13 +56,14 @@ export class RejoinFixture {
     options: RejoinFixtureOptions = {},
   ) {
     const { voters = [1, 2, 3], hardState = { currentTerm: 0, votedFor: 0 }, entries = [] } = options;
-    const { commitIndex = 0, isNewCluster = false } = options;
+    const { commitIndex = 0, isNewCluster = false, expectedUid } = options;
     const { configuration = initialConfiguration(voters) } = options;
     let drawn = 0;
     const raft = {
       ...new TestServer(1, voters, { configuration }).options,
       random: () => (drawn++ % 97) / 97,
       isNewCluster,
+      expectedUid,
     };
     const recovered = { ...NOTHING_RECOVERED, hardState, entries, commitIndex, diskState };
     this.server = new RaftServer(raft, recovered, 0);
@@ -85,8 +87,9 @@ export class RejoinFixture {
     }
   }
 
-  receive(from: number, message: PeerMessage): PeerMessage[] {
-    this.server.step({ kind: "message", from, message });
+  /** @param clusterUid the committed uid that the sender shows, if any */
+  receive(from: number, message: PeerMessage, clusterUid = ""): PeerMessage[] {
+    this.server.step({ kind: "message", from, message, clusterUid });
     return this.take();
   }
 
