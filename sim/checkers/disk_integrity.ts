@@ -82,7 +82,10 @@ export class DiskIntegrity {
       this.#needsAdmission(node, checker.clusterUid);
   }
 
-  /** Whether the node must rejoin once a peer shows `clusterUid` as committed (`src/raft/rejoin/bootstrap.ts`). */
+  /**
+   * Whether the node must rejoin once a peer shows `clusterUid` as committed
+   * (`src/raft/rejoin/bootstrap.ts`).
+   */
   #needsAdmission(node: NodeId, clusterUid: string): boolean {
     const { hardState: { incarnation = 0, requiredLogEnd }, durable } = this.#world.checker.diskOf(node);
     if (clusterUid === "" || requiredLogEnd !== undefined) return false;

@@ -5,8 +5,7 @@
  */
 import type { Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { HardState, NodeId } from "../../src/raft/mod.ts";
-import type { Damage } from "../../src/storage/errors.ts";
-import { RECORD_HEADER_BYTES, recordBytes } from "../../src/storage/wal/log_format.ts";
+import { type Damage, RECORD_HEADER_BYTES, recordBytes } from "../../src/storage/mod.ts";
 import type { SimDisk } from "../platform/mod.ts";
 import { Violation } from "./violation.ts";
 

@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { Configuration, NodeId, Persist } from "../../src/raft/mod.ts";
-import type { RaftLog } from "../../src/raft/log/log.ts";
+import type { Configuration, NodeId, Persist, RaftLog } from "../../src/raft/mod.ts";
 import type { Mutant } from "../mutant.ts";
 
 function findIncarnation({ members }: Configuration, node: NodeId): number | undefined {

@@ -23,7 +23,9 @@ function loseWriteAndBootstrap(c: ScenarioContext): void {
   c.until("node 3 has bootstrapped", () => c.role(3) === "preCandidate");
 }
 
-/** Elects node 1. The node `unaware` stores the cluster uid, but is cut off before it learns of any commit. */
+/**
+ * Elects node 1. The node `unaware` stores the cluster uid, but is cut off before it learns of any commit.
+ */
 function electAndHideCommit(c: ScenarioContext, unaware: NodeId): void {
   const commits = c.drop((message, _, to) =>
     to === unaware && message.type === "AppendEntriesRequest" && message.leaderCommit > 0

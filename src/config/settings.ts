@@ -10,7 +10,7 @@ export const SETTINGS = {
   cluster: {
     id: "Cluster name. Nodes reject messages and data directories that belong to another cluster.",
     expected_uid:
-      "Accept only the cluster with this UID (32 hex digits). Set it after bootstrap, which generates the UID.",
+      "Accept only the cluster with this UID (32 hex digits), and never bootstrap. Set it once the cluster is running.",
     preset:
       '`"production"` or `"classroom"`. Supplies the defaults for timing, `console`, `log_messages` and `polite`.',
     heartbeat_ms: "Interval between the leader's heartbeats.",

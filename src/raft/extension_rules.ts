@@ -174,15 +174,16 @@ const EXTENSION_RULES = {
   mayBootstrap: (_isForced: boolean, hasSeenPriorState: boolean): boolean => !hasSeenPriorState,
 
   /**
-   * Whether a server refuses to bootstrap although no peer shows prior state. It does if it was configured with
-   * a cluster uid or has heard of one, because that cluster exists even if all its nodes look empty
+   * Whether a server refuses to bootstrap although no peer shows prior state. It does if it was configured
+   * with a cluster uid or has heard of one, because that cluster exists even if all its nodes look empty
    * (`bootstrap.ts`).
    */
   refusesBootstrap: (hasExpectedUid: boolean, hasHeardUid: boolean): boolean => hasExpectedUid || hasHeardUid,
 
   /**
-   * Whether a server must rejoin because its log lacks the committed cluster uid that a peer shows. It may have
-   * bootstrapped by mistake, unless it has already rejoined or resumed from restored files (`bootstrap.ts`).
+   * Whether a server must rejoin because its log lacks the committed cluster uid that a peer shows. It may
+   * have bootstrapped by mistake, unless it has already rejoined or resumed from restored files
+   * (`bootstrap.ts`).
    */
   needsAdmission: (hasRejoined: boolean): boolean => !hasRejoined,
 

@@ -52,7 +52,9 @@ export interface RaftOptions {
   readonly levels?: readonly string[];
   /** Forces bootstrap by assuming that unreachable nodes are empty, unless a peer shows prior state. */
   readonly isNewCluster?: boolean;
-  /** The uid of the existing cluster that this server belongs to. If it is set, the server never bootstraps. */
+  /**
+   * The uid of the existing cluster that this server belongs to. If it is set, the server never bootstraps.
+   */
   readonly expectedUid?: string | undefined;
   /** Defaults to `RAFT_RULES`. Only the simulator overrides it. */
   readonly rules?: Rules;

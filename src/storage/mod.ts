@@ -20,6 +20,7 @@ export {
 export {
   BadSnapshotError,
   CorruptLogError,
+  type Damage,
   DataDirectoryError,
   describeDamage,
   IdentityError,
@@ -60,6 +61,7 @@ export {
 export { decodeLockText, LOCK_FILE_NAME, LockFileWriter } from "./lock_file.ts";
 export { readEvidence } from "./checkpoint.ts";
 export { FILE_HEADER_BYTES, SECTOR_BYTES } from "./file_header.ts";
+export { RECORD_HEADER_BYTES, recordBytes } from "./wal/log_format.ts";
 export { NO_POSITION, recoverLog } from "./wal/recovery.ts";
 export { encodeBackup, readBackupHeader } from "./snapshot/backup_file.ts";
 export { readPages, SnapshotDamage } from "./snapshot/snapshot_reader.ts";

@@ -553,8 +553,8 @@ export class QueueConsumer<T> {
     const { version, suspects: [suspect], records: carried } = this.#unread;
     const startMs = this.#calls.platform.now();
     const slowMs = Math.max(MIN_SLOW_DOWNLOAD_MS, this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION);
-    // Nothing is renewed during the read, so give up on a slow node if another one can serve it. Otherwise, or
-    // if downloads stay slow, allow as long as for a command: every retry would start the download again.
+    // Nothing is renewed during the read, so give up on a slow node if another one can serve it. Otherwise,
+    // or if downloads stay slow, allow as long as for a command: every retry would start the download again.
     const { readFrom, serverCount } = this.#calls.client;
     const mayMove = readFrom === "any" && serverCount > 1 && !this.#wasDownloadSlow;
     const options = { timeoutMs: mayMove ? slowMs : COMMAND_TIMEOUT_MS, signal: this.#finished.signal };

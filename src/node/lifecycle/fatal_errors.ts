@@ -47,14 +47,18 @@ export function cannotRejoinError(
 }
 
 /** Every voter is empty, but `expected_uid` or an earlier message from a peer shows that a cluster exists. */
-export function bootstrapRefusedError({ config, dataDirectory }: NodeOptions, clusterUid: string): Error {
+export function bootstrapRefusedError(
+  { config, dataDirectory, advise }: NodeOptions,
+  clusterUid: string,
+): Error {
   const [evidence, remedy] = config.expectedUid === undefined
     ? [`a peer has shown cluster uid ${clusterUid} since this node started`, "start the node again"]
     : [`expected_uid in ${config.source} is ${clusterUid}`, "remove expected_uid"];
+  const join = advise?.({ code: "bootstrapRefused" }) ?? "start this node with the join option";
   return new IdentityError(
     `refusing to bootstrap a new cluster: data directory ${dataDirectory} is empty and no other node has data, ` +
       `but ${evidence}; check the path and the mounts on every node; if the cluster runs elsewhere, ` +
-      `use --join with the address of one of its nodes; to create a new cluster on purpose, ${remedy}`,
+      `${join}; to create a new cluster on purpose, ${remedy}`,
     "foreignCluster",
   );
 }

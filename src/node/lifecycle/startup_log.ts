@@ -39,7 +39,8 @@ export function logConfiguration(log: Log, { config, advise }: NodeOptions, fact
     log(quota.message, { level: "info", fields: { event: "storage_quota", quota_bytes: quota.bytes } });
   }
   // A node with expected_uid never bootstraps. It exits with an error once every voter has reported an empty
-  // disk. But if one is down or has exited first, the node waits, and only this notice tells the operator why.
+  // disk. But if one is down or has exited first, the node waits, and only this notice tells the operator
+  // why.
   if (config.expectedUid !== undefined && !hasClusterUid) {
     log(formatExpectedUidNotice(config), namedEvent("cluster_pinned"));
   }

@@ -6,8 +6,8 @@
  * all three then start without their volumes. Node 3 bootstraps. Node 2 returns with its real directory. If
  * node 3 voted for it, entry 90 would be lost.
  *
- * The cluster uid exposes the mistake. The first leader logs it, and a server sends it with every message once
- * it knows that entry to be committed. There are three safeguards:
+ * The cluster uid exposes the mistake. The first leader logs it, and a server sends it with every message
+ * once it knows that entry to be committed. There are three safeguards:
  *
  * - A server that knows of a uid, from `expectedUid` or from a peer, does not bootstrap (`maybeBootstrap`).
  * - A bootstrap is provisional. If a peer shows a uid that the server's log lacks, the server stops voting
@@ -36,7 +36,8 @@ export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllRespo
   );
   if (!state.rules.mayBootstrap(isForced, hasSeenPriorState)) return false;
   if (state.rules.refusesBootstrap(expectedUid !== "", role.heardUid !== "")) {
-    // The refusal stops the node, so wait even if bootstrap is forced. An unreachable voter may have the data.
+    // The refusal stops the node, so wait even if bootstrap is forced. An unreachable voter may have the
+    // data.
     if (!haveAllResponded) return false;
     emitOnce(state, role, { kind: "bootstrapRefused", clusterUid: expectedUid || role.heardUid });
     return true;
@@ -55,9 +56,10 @@ export function handleClusterUid(state: ServerState, from: NodeId, senderUid: st
   if (role.name === "rejoining") return recordHeardUid(role, from, senderUid);
   const ownUid = findLoggedUid(state);
   if (ownUid === senderUid) return;
-  // A server that a leader has admitted, or that resumed from restored files, did not bootstrap. It votes only
-  // for a log that has everything it may have lost (`minCandidateLogEnd`). An admitted server has another uid
-  // only if it restarted before the leader's entries had replaced those that `dropForeignEntries` dropped.
+  // A server that a leader has admitted, or that resumed from restored files, did not bootstrap. It votes
+  // only for a log that has everything it may have lost (`minCandidateLogEnd`). An admitted server has
+  // another uid only if it restarted before the leader's entries had replaced those that `dropForeignEntries`
+  // dropped.
   const isAdmitted = state.incarnation > 0 && ownUid === "";
   if (!state.rules.needsAdmission(isAdmitted || state.requiredLogEnd !== undefined)) return;
   becomeRejoining(state, "damaged", createRoleReason("uidNotInLog"));
@@ -76,8 +78,8 @@ function recordHeardUid(role: Rejoining, from: NodeId, senderUid: string): void 
  * admitted this server.
  *
  * They may come from a cluster that was bootstrapped by mistake. Both clusters start at index 1 in term 1, so
- * the leader's consistency check could take them for its own. They are kept until the admission, because until
- * then the stranger may be the peer, and this server's own cluster may have committed them.
+ * the leader's consistency check could take them for its own. They are kept until the admission, because
+ * until then the stranger may be the peer, and this server's own cluster may have committed them.
  */
 export function dropForeignEntries(state: ServerState, clusterUid: string): void {
   const { commitIndex, log, rules } = state;

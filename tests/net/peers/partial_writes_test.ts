@@ -39,7 +39,8 @@ for (const lingerMs of [0, 1_000]) {
     assertEquals([lostCount, stream.isClosed], [1, lingerMs === 0]);
   });
 
-  // A follower reports a rejected ProposeRequest as not applied, which is true only if there is no second copy.
+  // A follower reports a rejected ProposeRequest as not applied, which is true only if there is no second
+  // copy.
   Deno.test(`a peer link with a linger of ${lingerMs} ms sends no frame twice, wherever a connection breaks`, () => {
     const FRAME_BYTES = 10;
     const frame = (number: number) => new Uint8Array(FRAME_BYTES).fill(number);

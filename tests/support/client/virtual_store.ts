@@ -83,8 +83,8 @@ export class VirtualHost implements ClientPlatform {
   /** The bandwidth that the responses on all connections to one server share. */
   downloadBytesPerSecond = Infinity;
   /**
-   * The port of the nearest server, if there is one. `downloadBytesPerSecond` then limits only its link, and the
-   * responses of the other servers take `FAR_SERVER_DELAY_MS` longer.
+   * The port of the nearest server, if there is one. `downloadBytesPerSecond` then limits only its link, and
+   * the responses of the other servers take `FAR_SERVER_DELAY_MS` longer.
    */
   nearPort: number | undefined;
   /** A partitioned host loses all messages. */
