@@ -39,6 +39,11 @@ interface NodeRecord extends DiskRecord {
   /** Whether the disk's contents were replaced since the last start. */
   isDiskReplaced: boolean;
   /**
+   * Whether `durable` includes entries that the node never synced. It found them at a start after which it
+   * writes nothing until it has rejoined, so a power cut can still lose them.
+   */
+  hasUnsyncedTail?: boolean;
+  /**
    * Updates this record with the state that the node recovered at startup. Set while that state is not yet
    * durable (`Recovered.needsPersist`), and called once it is.
    */
@@ -155,7 +160,9 @@ export class Checker {
   onStart(node: NodeId, { entries, ...others }: Recovered, digest: number): void {
     const recovered = { ...others, entries: splitBatches(entries) };
     const record = this.#recordOf(node);
-    const isContinued = recovered.diskState === "intact" && !record.isDiskReplaced;
+    const isContinued = recovered.diskState === "intact" && !record.isDiskReplaced && !record.hasUnsyncedTail;
+    const isLonger = recovered.base.index + recovered.entries.length > record.durable.length;
+    record.hasUnsyncedTail = recovered.diskState === "damaged" && (record.hasUnsyncedTail || isLonger);
     if (isContinued) {
       for (const entry of checkRecovery(node, record, recovered)) this.#checkReplaced(node, entry);
     } else record.lost = [...record.durable, ...record.lost.slice(record.durable.length)];
@@ -239,6 +246,7 @@ export class Checker {
   onDurable(node: NodeId, persist: Persist): void {
     const record = this.#recordOf(node);
     record.onFirstWrite?.();
+    record.hasUnsyncedTail = false;
     if (persist.hardState !== undefined) {
       record.isBlank = false;
       record.hardState = persist.hardState;

@@ -88,9 +88,10 @@ export class DiskIntegrity {
    */
   #needsAdmission(node: NodeId, clusterUid: string): boolean {
     const { hardState: { incarnation = 0, requiredLogEnd }, durable } = this.#world.checker.diskOf(node);
-    if (clusterUid === "" || requiredLogEnd !== undefined) return false;
+    if (clusterUid === "") return false;
     const first = durable.find(({ kind }) => kind === "configuration");
-    return first === undefined ? incarnation === 0 : decodeMembership(first.data).clusterUid !== clusterUid;
+    if (first === undefined) return incarnation === 0 && requiredLogEnd === undefined;
+    return decodeMembership(first.data).clusterUid !== clusterUid;
   }
 
   /** Whether a node has durably recorded its cluster uid. */

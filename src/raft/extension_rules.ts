@@ -185,7 +185,7 @@ const EXTENSION_RULES = {
    * have bootstrapped by mistake, unless it has already rejoined or resumed from restored files
    * (`bootstrap.ts`).
    */
-  needsAdmission: (hasRejoined: boolean): boolean => !hasRejoined,
+  needsAdmission: (isExempt: boolean): boolean => !isExempt,
 
   /**
    * Whether a newly admitted server drops its uncommitted entries. Without the cluster's uid among them, they

@@ -11,6 +11,7 @@ import { livenessPhase } from "../../sim/run.ts";
 import { SETTINGS } from "../../sim/dsl/scenario.ts";
 import type { Settings } from "../../sim/settings.ts";
 import { ScenarioContext } from "../../sim/dsl/context.ts";
+import { hasEntries, isHeartbeat } from "../../sim/scenarios/filters.ts";
 import { World } from "../../sim/world.ts";
 import { ANONYMOUS } from "../../src/auth/mod.ts";
 import { encodeCommand } from "../../src/calls/mod.ts";
@@ -215,3 +216,44 @@ for (const isOtherNodeWiped of [false, true]) {
     assertEquals(damagingLengths.length, 1);
   });
 }
+
+// The history of seed 1136889369.
+Deno.test("an entry whose fsync failed does not become durable by a start with --rejoin", () => {
+  const { world, c } = settled(3);
+  c.disk(3, { syncError: 1 });
+  c.put("x", "1");
+  c.until("node 3 has exited", () => !c.isUp(3));
+  c.disk(3, { syncError: 0 });
+  c.isolate(3);
+  c.directories.leaveFlag(3, "rejoin");
+  c.restart(3);
+  const foundCount = c.terms(3).length;
+  world.host(3).flags.rejoin = false;
+  c.cutPower(3);
+  c.restart(3);
+  assertEquals(c.terms(3).length, foundCount - 1);
+  livenessPhase(world, new Random(1, "liveness"));
+});
+
+// The history of seed 695543563 with --storm.
+Deno.test("a node that bootstraps and rejoins in one iteration may withdraw its responses", () => {
+  const { world, c } = createScenario({ nodes: 3, isBootstrapped: false });
+  const lost = c.drop((message, _from, to) =>
+    to === 1 && (hasEntries(message) || message.type === "RejoinResponse")
+  );
+  const responses = c.hold(({ type, term }, _from, to) =>
+    to === 1 && type === "RejoinResponse" && term === 0
+  );
+  const requests = c.hold((message, _from, to) =>
+    to === 1 && (message.type.endsWith("VoteRequest") || isHeartbeat(message))
+  );
+  c.put("x", "1");
+  c.advance(100);
+  lost.stop();
+  c.pause(1, 100);
+  responses.release();
+  c.advance(10);
+  requests.release();
+  c.until("node 1 has rejoined", () => c.hasCaughtUp(1) && c.directories.incarnationOf(1, { at: 1 }) > 0);
+  livenessPhase(world, new Random(1, "liveness"));
+});

@@ -259,9 +259,10 @@ function explainFollowing({ leader: currentLeader }: ClusterView, report: NodeRe
  */
 function explainRejoining(view: ClusterView, report: NodeReport): string {
   const { node } = report;
-  return `node ${node} is not participating yet because ${describeRoleReason(report)}; ${
-    describeRejoinWait(view, node)
-  }`;
+  const cause = `node ${node} is not participating yet because ${describeRoleReason(report)}`;
+  // That reason already says what the node is waiting for.
+  if (hasRoleReason(report, "uidNotInLog")) return cause;
+  return `${cause}; ${describeRejoinWait(view, node)}`;
 }
 
 function describeRejoinWait(view: ClusterView, node: number): string {

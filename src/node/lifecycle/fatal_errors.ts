@@ -56,7 +56,7 @@ export function bootstrapRefusedError(
     : [`expected_uid in ${config.source} is ${clusterUid}`, "remove expected_uid"];
   const join = advise?.({ code: "bootstrapRefused" }) ?? "start this node with the join option";
   return new IdentityError(
-    `refusing to bootstrap a new cluster: data directory ${dataDirectory} is empty and no other node has data, ` +
+    `refusing to bootstrap a new cluster: data directory ${dataDirectory} is empty and no known voter has data, ` +
       `but ${evidence}; check the path and the mounts on every node; if the cluster runs elsewhere, ` +
       `${join}; to create a new cluster on purpose, ${remedy}`,
     "foreignCluster",

@@ -310,7 +310,7 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
         ? "is bootstrapping a new cluster"
         : `rejoined the cluster in term ${event.term}`;
     case "bootstrapRefused":
-      return `refuses to bootstrap: no node has data, but a cluster with uid ${event.clusterUid} exists`;
+      return `refuses to bootstrap: no known voter has data, but it belongs to cluster uid ${event.clusterUid}`;
     case "rejoinImpossible":
       return event.without.length === 0
         ? `${formatRejoinCause(event.diskState)}; cannot rejoin: there are no peers`

@@ -56,12 +56,11 @@ export function handleClusterUid(state: ServerState, from: NodeId, senderUid: st
   if (role.name === "rejoining") return recordHeardUid(role, from, senderUid);
   const ownUid = findLoggedUid(state);
   if (ownUid === senderUid) return;
-  // A server that a leader has admitted, or that resumed from restored files, did not bootstrap. It votes
-  // only for a log that has everything it may have lost (`minCandidateLogEnd`). An admitted server has
-  // another uid only if it restarted before the leader's entries had replaced those that `dropForeignEntries`
-  // dropped.
-  const isAdmitted = state.incarnation > 0 && ownUid === "";
-  if (!state.rules.needsAdmission(isAdmitted || state.requiredLogEnd !== undefined)) return;
+  // A server that a leader has admitted, or that resumed from restored files, may simply lack the log so far.
+  // It already votes only for a log that has everything it may have lost (`minCandidateLogEnd`). With another
+  // uid it must rejoin all the same, because only an admission drops those entries (`dropForeignEntries`).
+  const hasRejoined = state.incarnation > 0 || state.requiredLogEnd !== undefined;
+  if (!state.rules.needsAdmission(hasRejoined && ownUid === "")) return;
   becomeRejoining(state, "damaged", createRoleReason("uidNotInLog"));
 }
 
@@ -79,7 +78,9 @@ function recordHeardUid(role: Rejoining, from: NodeId, senderUid: string): void 
  *
  * They may come from a cluster that was bootstrapped by mistake. Both clusters start at index 1 in term 1, so
  * the leader's consistency check could take them for its own. They are kept until the admission, because
- * until then the stranger may be the peer, and this server's own cluster may have committed them.
+ * until then the peer that showed a uid may be the one from another cluster, and this server's own cluster
+ * may have committed them. Nothing is written until the leader's entries replace them, so a restart before
+ * that finds them again.
  */
 export function dropForeignEntries(state: ServerState, clusterUid: string): void {
   const { commitIndex, log, rules } = state;

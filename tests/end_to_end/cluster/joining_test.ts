@@ -35,6 +35,20 @@ testOnProcesses(
       const fourth = cluster.addNode(cluster.freshAddress(4), ["--join", seedAddress(cluster)]);
       const waitForLog = (filter: LogFilter) =>
         eventually(`node 4 to log ${filter.event}`, TIMEOUT_MS, () => fourth.countLogged(filter) === 1);
+      // An earlier start, such as one that refused to bootstrap, has left files without a membership.
+      const config = cluster.writeConfig("alone.toml", [fourth.address]);
+      const pin = `cluster.expected_uid=${"ab".repeat(16)}`;
+      const refused = await runDrafty([
+        "--node",
+        "4",
+        "--config",
+        config,
+        "--data",
+        cluster.dataDirectory,
+        "--set",
+        pin,
+      ]);
+      assertEquals(refused.code, 7, refused.output);
       const started = fourth.start();
       await waitForLog({ event: "join_retry", text: /refused/ });
       await Promise.all([1, 2, 3].map((id) => cluster.node(id).start()));

@@ -90,6 +90,11 @@ Deno.test("a server without a commit rejoins only if a peer shows a uid that its
       { entries: firstEntries(OTHER_UID), hardState: { ...TERM_ONE, incarnation: 3 } },
       "rejoining",
     ],
+    [
+      "restored files and another uid",
+      { entries: firstEntries(OTHER_UID), hardState: { ...TERM_ONE, requiredLogEnd: { index: 9, term: 1 } } },
+      "rejoining",
+    ],
   ] as const;
   for (const [has, disk, role] of cases) {
     const node = new RejoinFixture("intact", { hardState: TERM_ONE, ...disk });

@@ -28,7 +28,8 @@ once it has caught up. A removed member exits with code 7. To change a node's ad
 
 A node with an empty data directory cannot tell whether it is new or has lost its disk, so it checks with
 its peers before voting. A cluster therefore bootstraps once all its nodes are running, or once a quorum
-has been started with --new-cluster. A node with a damaged or copied directory also checks with its peers.`,
+has been started with --new-cluster, unless expected_uid is set. A node with a damaged or copied
+directory also checks with its peers.`,
   examples: [
     "drafty --node 1",
     "drafty serve --node 2 --server-msgs",
