@@ -182,6 +182,27 @@ export const BOOTSTRAP_SCENARIOS = [
     c.until("node 1 has caught up", () => c.hasCaughtUp(1));
   }),
 
+  scenario("leader-unaware-of-commit", {
+    nodes: 5,
+    description: "a leader that knows of no commit still gets the acknowledgements of a node that does",
+    source: "drafty",
+  }, (c) => {
+    const commits = c.drop((message, _, to) =>
+      to !== 2 && message.type === "AppendEntriesRequest" && message.leaderCommit > 0
+    );
+    c.elect(1);
+    c.until("node 2 has caught up", () => c.hasCaughtUp(2) && c.view(2)?.commitIndex === 2);
+    c.crash(1);
+    c.isolate(2);
+    commits.stop();
+    // Node 3 is elected without node 2, and cannot commit anything with the others.
+    c.drop((message, _, to) => hasEntries(message) && to >= 4);
+    c.elect(3);
+    c.crash(5);
+    c.heal();
+    c.until("node 2 has the new leader's entry", () => c.terms(2).length === 3);
+  }),
+
   scenario("impostor-meets-early-image", {
     nodes: 3,
     description: "a node that was rolled back to before it knew of a commit does not follow another cluster",

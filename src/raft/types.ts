@@ -147,6 +147,7 @@ export interface SenderInfo {
   readonly level?: number | undefined;
   /**
    * The uid of the sender's cluster. Empty until the sender knows that the first configuration is committed.
+   * If absent, the sender is assumed to belong to this server's cluster.
    */
   readonly clusterUid?: string | undefined;
 }

@@ -553,17 +553,11 @@ export class QueueConsumer<T> {
     const { version, suspects: [suspect], records: carried } = this.#unread;
     const startMs = this.#calls.platform.now();
     const slowMs = Math.max(MIN_SLOW_DOWNLOAD_MS, this.#ttlMs * SLOW_DOWNLOAD_TTL_FRACTION);
-    // Nothing is renewed during the read, so give up on a slow node if another one can serve it. Otherwise,
-    // or if downloads stay slow, allow as long as for a command: every retry would start the download again.
-    const { readFrom, serverCount } = this.#calls.client;
-    const mayMove = readFrom === "any" && serverCount > 1 && !this.#wasDownloadSlow;
-    const options = { timeoutMs: mayMove ? slowMs : COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
-    this.#wasDownloadSlow = true; // in case the read times out
     // The response to the claim command may carry the claimed messages. Use them only if no renewal is due
     // yet. Otherwise the claim may have expired, so ask the cluster which messages the claim still holds.
     const records = carried !== undefined && startMs < this.#renewAtMs
       ? carried
-      : await this.#track(this.#queue.readClaimed(version, options));
+      : await this.#readClaimed(version, slowMs);
     this.#finished.signal.throwIfAborted();
     this.#unread = undefined;
     if (suspect !== undefined && records.length === 0) {
@@ -585,6 +579,30 @@ export class QueueConsumer<T> {
       if (this.#stopping.signal.aborted) this.#settle(claim, "releaseToFront");
     }
     if (this.#tickMs === undefined) void this.#watchEventLoop();
+  }
+
+  /**
+   * Reads the messages of a claim. Nothing is renewed meanwhile, so this gives up after `slowMs` if another
+   * node can serve the retry. Otherwise, or while downloads stay slow, it allows as long as for a command,
+   * because every retry would start the download again.
+   */
+  async #readClaimed(version: number, slowMs: number): Promise<MessageRecord[]> {
+    const { readFrom, serverCount } = this.#calls.client;
+    const mayMove = readFrom === "any" && serverCount > 1 && !this.#wasDownloadSlow;
+    const options = { timeoutMs: mayMove ? slowMs : COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
+    try {
+      return await this.#track(this.#queue.readClaimed(version, options));
+    } catch (error) {
+      this.#wasDownloadSlow = true;
+      if (mayMove && isTransient(error) && this.#held.size > 0) {
+        // The next node may be just as slow, so renew the claims of the running jobs first. The unread claim
+        // is not among them, so another renewal stays due.
+        this.#renewAtMs = 0;
+        await this.#consume({ limit: 0, acceptsSuspect: false });
+        this.#renewAtMs = 0;
+      }
+      throw error;
+    }
   }
 
   /**

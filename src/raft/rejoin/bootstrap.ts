@@ -11,7 +11,8 @@
  *
  * - A server that knows of a uid, from `expectedUid` or from a peer, does not bootstrap (`maybeBootstrap`).
  * - A bootstrap is provisional. If a peer shows a uid that the server's log lacks, the server stops voting
- *   and rejoins (`handleClusterUid`, `rejoin.ts`). That stops node 3 in the example.
+ *   and rejoins (`handleClusterUid`, `rejoin.ts`). That stops node 3 in the example. If such a server already
+ *   leads, a server that knows its uid does not follow it (`checkLeaderUid`).
  * - A peer may have committed entries without knowing it, and then shows no uid. After a forced bootstrap,
  *   which did not hear from every voter, a server therefore also rejoins if it sees entries from before its
  *   first vote. It is marked `forcedBootstrap` until it has an entry or a new incarnation. The mark is
@@ -22,7 +23,7 @@
 import { becomeRejoining, emitOnce, hasWaited, haveResponded, rejoin } from "./rejoin_role.ts";
 import type { Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
-import type { NodeId, PeerMessage } from "../types.ts";
+import type { Entry, NodeId, PeerMessage } from "../types.ts";
 import { createRoleReason } from "../role_reasons.ts";
 
 /**
@@ -55,13 +56,37 @@ export function handleClusterUid(state: ServerState, from: NodeId, senderUid: st
   const { role } = state;
   if (role.name === "rejoining") return recordHeardUid(role, from, senderUid);
   const ownUid = findLoggedUid(state);
-  if (ownUid === senderUid) return;
+  if (ownUid === senderUid) return maybeAdoptUid(state);
   // A server that a leader has admitted, or that resumed from restored files, may simply lack the log so far.
   // It already votes only for a log that has everything it may have lost (`minCandidateLogEnd`). With another
   // uid it must rejoin all the same, because only an admission drops those entries (`dropForeignEntries`).
   const hasRejoined = state.incarnation > 0 || state.requiredLogEnd !== undefined;
   if (!state.rules.needsAdmission(hasRejoined && ownUid === "")) return;
   becomeRejoining(state, "damaged", createRoleReason("uidNotInLog"));
+}
+
+/**
+ * Makes a leader or candidate show the uid in its log, which a peer has just shown to be committed. That peer
+ * would otherwise not accept its entries (`checkLeaderUid`).
+ */
+function maybeAdoptUid(state: ServerState): void {
+  if (state.committedConfiguration.clusterUid !== "" || state.role.name === "follower") return;
+  const entry = findUidEntry(state);
+  if (entry !== undefined) state.advanceConfiguration(state.configurations.committed(entry.index));
+}
+
+/**
+ * Returns why entries from a leader that shows no uid must be ignored, or undefined if they need not be.
+ *
+ * Servers that bootstrapped by mistake may elect a leader before they hear from this one. Its entries could
+ * pass the consistency check and replace acknowledged ones. The notice sent here only serves to show it this
+ * server's uid. It then either rejoins, or finds that uid in its log and shows it too.
+ */
+export function checkLeaderUid(state: ServerState, leader: NodeId): string | undefined {
+  if (state.committedConfiguration.clusterUid === "") return undefined;
+  const notice = { type: "IncarnationNotice", term: 0, incarnation: 0, hasLostEntries: false } as const;
+  state.outbox.send({ to: leader, message: notice });
+  return "sender has not shown this cluster's uid yet";
 }
 
 function recordHeardUid(role: Rejoining, from: NodeId, senderUid: string): void {
@@ -90,15 +115,23 @@ export function dropForeignEntries(state: ServerState, clusterUid: string): void
 }
 
 /** Returns the cluster uid in this server's log or snapshot, committed or not, or "" if there is none. */
-function findLoggedUid({ commitIndex, committedConfiguration, log, options }: ServerState): string {
+function findLoggedUid(state: ServerState): string {
+  const { clusterUid } = state.committedConfiguration;
   // Without a commit, the configuration says nothing about the log: a joining server gets it from a peer.
-  if (commitIndex > 0 && committedConfiguration.clusterUid !== "") return committedConfiguration.clusterUid;
-  // The first leader logs the uid as soon as it is elected, so this loop is short.
+  if (state.commitIndex > 0 && clusterUid !== "") return clusterUid;
+  const entry = findUidEntry(state);
+  return entry === undefined ? "" : state.options.codec.decode(entry.data).clusterUid;
+}
+
+/**
+ * Finds the first uncommitted configuration entry. The first leader logs one at once, so the search is short.
+ */
+function findUidEntry({ commitIndex, log }: ServerState): Entry | undefined {
   for (let index = commitIndex + 1; index <= log.lastIndex; index++) {
     const entry = log.entryAt(index);
-    if (entry?.kind === "configuration") return options.codec.decode(entry.data).clusterUid;
+    if (entry?.kind === "configuration") return entry;
   }
-  return "";
+  return undefined;
 }
 
 /** Switches to rejoining if bootstrap was forced and `message` shows that the cluster already existed. */

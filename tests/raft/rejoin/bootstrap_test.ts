@@ -2,14 +2,16 @@
 import { assertEquals } from "@std/assert";
 import { encodeMembership } from "../../../packraft/mod.ts";
 import type { Configuration, Entry, HardState } from "../../../src/raft/mod.ts";
-import { initialConfiguration } from "../../support/raft/harness.ts";
+import { ELECTION_MAX_MS, initialConfiguration } from "../../support/raft/harness.ts";
 import {
   appendRequest,
   command,
   noop,
   preVoteRequest,
+  preVoteResponse,
   rejoinRequest,
   voteRequest,
+  voteResponse,
 } from "../../support/raft/messages.ts";
 import { collectEvents, RejoinFixture } from "./fixture.ts";
 
@@ -123,4 +125,29 @@ Deno.test("an admitted server keeps uncommitted entries of its own cluster", () 
   const node = new RejoinFixture("damaged", { hardState: TERM_ONE, entries: firstEntries(UID) });
   node.admit(2, 1, 4, { ...firstConfiguration(UID), index: 4 });
   assertEquals([node.view.role, node.view.lastLogIndex], ["follower", 2]);
+});
+
+// ---------------------------------------------------------------------------- a leader without a uid
+
+Deno.test("a server with a committed uid accepts entries only from a leader that shows it", () => {
+  const entries = [...firstEntries(UID), command(3, 1, "acknowledged")];
+  const node = new RejoinFixture("intact", { hardState: TERM_ONE, entries, commitIndex: 2 });
+  // A leader of another cluster could send the same request.
+  const request = appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 1, entries: [noop(3, 2)] });
+  assertEquals(node.receive(2, request, "").map(({ type }) => type), ["IncarnationNotice"]);
+  assertEquals([node.view.currentTerm, node.view.log.termAt(3)], [1, 1]);
+  node.receive(2, request, UID);
+  assertEquals([node.view.currentTerm, node.view.log.termAt(3)], [2, 2]);
+});
+
+Deno.test("a leader that knows of no commit shows a peer's uid if its log has it, and otherwise rejoins", () => {
+  for (const [ownUid, role, shownUid] of [[UID, "leader", UID], [OTHER_UID, "rejoining", ""]] as const) {
+    const node = new RejoinFixture("intact", { hardState: TERM_ONE, entries: firstEntries(ownUid) });
+    node.wait(ELECTION_MAX_MS);
+    node.receive(3, preVoteResponse(1, 2), "");
+    node.receive(3, voteResponse(2), "");
+    assertEquals([node.view.role, node.view.committedConfiguration.clusterUid], ["leader", ""]);
+    node.receive(2, { type: "IncarnationNotice", term: 0, incarnation: 0, hasLostEntries: false }, UID);
+    assertEquals([node.view.role, node.view.committedConfiguration.clusterUid], [role, shownUid]);
+  }
 });

@@ -87,8 +87,8 @@ export class RejoinFixture {
     }
   }
 
-  /** @param clusterUid the committed uid that the sender shows, if any */
-  receive(from: number, message: PeerMessage, clusterUid = ""): PeerMessage[] {
+  /** @param clusterUid the committed uid that the sender shows, or "" if it knows none */
+  receive(from: number, message: PeerMessage, clusterUid?: string): PeerMessage[] {
     this.server.step({ kind: "message", from, message, clusterUid });
     return this.take();
   }
