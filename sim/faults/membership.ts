@@ -91,7 +91,8 @@ export class Membership {
         this.#add(fault.node);
         return true;
       case "removeMember":
-        if (!isMember || !this.hasIntactMajority([fault.node])) return false;
+        // A node that has yet to store the cluster uid may need admission, and then cannot help commit this.
+        if (!isMember || !this.hasIntactMajority([fault.node, ...notBootstrapped])) return false;
         this.#operator.change({ kind: "deregister", id: fault.node }, () => {});
         return true;
       case "moveMember":

@@ -81,6 +81,15 @@ slowTest("the operator reverts a move if the other nodes lose their quorum", () 
   livenessPhase(world, new Random(1, "liveness"));
 });
 
+// The history of seed 3043185474 with --storm.
+Deno.test("the operator removes no voter while another one may need admission", () => {
+  const { world, c } = createScenario({ nodes: 3, maxAppendBytes: 1 });
+  c.drop((message, _from, to) => hasEntries(message) && to === 3);
+  c.until("the first entry is committed", () => world.checker.committedUpTo === 1);
+  assertEquals(world.diskIntegrity.intact, [1, 2, 3]);
+  assertEquals(world.membership.apply({ kind: "removeMember", node: 2 }), false);
+});
+
 Deno.test("the operator starts a removed node that a moved cluster waits for", () => {
   livenessPhase(movedAfterRemoval().world, new Random(1, "liveness"));
 });
