@@ -60,7 +60,7 @@ export class DiskIntegrity {
    * Nodes that may yet have to rejoin, because their log is empty or lacks a cluster uid that is committed or
    * may become so.
    */
-  get notBootstrapped(): NodeId[] {
+  get mayNeedAdmission(): NodeId[] {
     const { nodes, checker } = this.#world;
     const uids = checker.clusterUid === ""
       ? checker.activeConfigurations().map(({ clusterUid }) => clusterUid)

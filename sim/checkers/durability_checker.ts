@@ -1,5 +1,6 @@
 /**
- * Checks that a message is sent only after the state it depends on is durable.
+ * Checks that a message is sent only after the state it depends on is durable, and recognizes the one write
+ * that may look like damage although it never was durable.
  *
  * @module
  */

@@ -83,7 +83,7 @@ export class Membership {
     }
     const [committed] = this.#world.activeConfigurations();
     const isMember = committed?.members.some(({ id }) => id === fault.node) ?? false;
-    const { intact, notBootstrapped } = this.#world.diskIntegrity;
+    const { intact, mayNeedAdmission } = this.#world.diskIntegrity;
     if (committed?.members.every(({ id }) => intact.includes(id)) !== true) return false;
     switch (fault.kind) {
       case "addMember":
@@ -92,13 +92,13 @@ export class Membership {
         return true;
       case "removeMember":
         // A node that has yet to store the cluster uid may need admission, and then cannot help commit this.
-        if (!isMember || !this.hasIntactMajority([fault.node, ...notBootstrapped])) return false;
+        if (!isMember || !this.hasIntactMajority([fault.node, ...mayNeedAdmission])) return false;
         this.#operator.change({ kind: "deregister", id: fault.node }, () => {});
         return true;
       case "moveMember":
         // A node that has not bootstrapped needs responses from all others and cannot help commit the new
         // address.
-        if (!isMember || !this.hasIntactMajority([fault.node, ...notBootstrapped])) return false;
+        if (!isMember || !this.hasIntactMajority([fault.node, ...mayNeedAdmission])) return false;
         this.#move(fault.node);
         return true;
     }

@@ -150,7 +150,7 @@ export const INCARNATION_MUTANTS: readonly Mutant[] = [
   {
     name: "foreign-entries-dropped-early",
     summary: "a node drops its entries as soon as a peer shows another cluster uid",
-    origin: "trusting a peer that may be the stranger",
+    origin: "trusting a peer that may belong to another cluster",
     hooks: () => ({
       receive: (message, _from, { role, commitIndex, log }) => {
         if (role === "rejoining" && commitIndex === 0) (log as RaftLog).truncateAfter(0);

@@ -54,6 +54,22 @@ function swapAndStart(c: ScenarioContext, node: NodeId, forMs: number): void {
   c.advance(forMs);
 }
 
+/** Nodes 1 and 2 start on empty directories, one after the other, and each is stopped again. */
+function startPeersEmptyInTurn(c: ScenarioContext): void {
+  for (const node of [1, 2]) {
+    swapAndStart(c, node, 100);
+    c.crash(node);
+  }
+}
+
+/** Node 3 must exit once both peers have reported empty disks, and the write must survive. */
+function expectNodeThreeToExit(c: ScenarioContext): void {
+  startPeersEmptyInTurn(c);
+  c.expect("node 3 has exited", !c.isUp(3), c.role(3));
+  for (const node of c.nodes) swapAndStart(c, node, 0);
+  c.expectEqual("x", c.get("x"), "1");
+}
+
 /**
  * After a power cut, all or most nodes start without their volumes, and then get them back one at a time. The
  * seed chooses the nodes, the order, and which of them have `expected_uid` or `--new-cluster`.
@@ -104,10 +120,7 @@ export const BOOTSTRAP_SCENARIOS = [
   }, (c) => {
     writeAndLosePower(c, [2]);
     swapAndStart(c, 3, 0);
-    for (const node of [1, 2]) {
-      swapAndStart(c, node, 100);
-      c.crash(node);
-    }
+    startPeersEmptyInTurn(c);
     c.until("node 3 has bootstrapped", () => c.role(3) === "preCandidate");
     swapAndStart(c, 2, 3_000);
     c.expectEqual("the role of node 3", c.role(3), "rejoining");
@@ -126,13 +139,7 @@ export const BOOTSTRAP_SCENARIOS = [
     c.directories.leaveFlag(3, "newCluster");
     swapAndStart(c, 3, 2_000);
     c.expectEqual("the role of node 3 while the others are down", c.role(3), "rejoining");
-    for (const node of [1, 2]) {
-      swapAndStart(c, node, 100);
-      c.crash(node);
-    }
-    c.expect("node 3 has exited", !c.isUp(3), c.role(3));
-    for (const node of c.nodes) swapAndStart(c, node, 0);
-    c.expectEqual("x", c.get("x"), "1");
+    expectNodeThreeToExit(c);
   }),
 
   scenario("uid-heard-before-empty", {
@@ -145,13 +152,7 @@ export const BOOTSTRAP_SCENARIOS = [
     swapAndStart(c, 3, 0);
     c.restart(1);
     c.advance(200);
-    for (const node of [1, 2]) {
-      swapAndStart(c, node, 100);
-      c.crash(node);
-    }
-    c.expect("node 3 has exited", !c.isUp(3), c.role(3));
-    for (const node of c.nodes) swapAndStart(c, node, 0);
-    c.expectEqual("x", c.get("x"), "1");
+    expectNodeThreeToExit(c);
   }),
 
   scenario("uid-never-committed", {
@@ -198,7 +199,6 @@ export const BOOTSTRAP_SCENARIOS = [
     // Node 3 is elected without node 2, and cannot commit anything with the others.
     c.drop((message, _, to) => hasEntries(message) && to >= 4);
     c.elect(3);
-    c.crash(5);
     c.heal();
     c.until("node 2 has the new leader's entry", () => c.terms(2).length === 3);
   }),
@@ -264,7 +264,7 @@ export const BOOTSTRAP_SCENARIOS = [
       "a wiped node that bootstrapped alone with --new-cluster elects no leader, even after a restart",
     source: "a unit file that was written for the first start",
   }, (c) => {
-    electAndHideCommit(c, 2); // so node 2 shows no uid, and only the mark stops node 3
+    electAndHideCommit(c, 2); // so node 2 shows no uid, and only `forcedBootstrap` stops node 3
     loseWriteAndBootstrap(c);
     // Restart once before and once after it learns of the existing cluster.
     for (let round = 0; round < 2; round++) {

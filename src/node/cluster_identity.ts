@@ -8,13 +8,13 @@
 import type { PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
 import {
   type Cluster,
-  FOREIGN_NODE_NOTICE,
   foreignNodeRetentionMs,
   ForeignNodes,
   isSameCluster,
   type Replica,
   senderMachineName,
 } from "../replica/mod.ts";
+import { FOREIGN_NODE_NOTICE } from "../raft/mod.ts";
 import {
   directoryUidMismatchError,
   foreignClusterError,

@@ -44,6 +44,7 @@ export type { RaftOptions } from "./options.ts";
 export { isSlowNetwork, MAX_OPEN_BATCHES, nextBatchMs, type OpenBatch } from "./pacing.ts";
 export { RAFT_RULES, type ReadRequestFacts, type Rules } from "./extension_rules.ts";
 export { MAX_COMMITTED, RaftServer } from "./server.ts";
+export { FOREIGN_NODE_NOTICE } from "./rejoin/incarnations.ts";
 export { preferKeptUp } from "./transfer.ts";
 export type { RaftView } from "./view.ts";
 export { createRoleReason, type RoleReason } from "./role_reasons.ts";

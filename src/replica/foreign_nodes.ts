@@ -21,6 +21,7 @@ import {
   type PeerEnvelope,
   type PeerMessage,
 } from "../../packraft/mod.ts";
+import { FOREIGN_NODE_NOTICE } from "../raft/mod.ts";
 
 const NOTICE_INTERVAL_MS = 100;
 
@@ -34,17 +35,6 @@ const RETENTION_TIMEOUTS = 2;
 export function foreignNodeRetentionMs(electionTimeoutMs: { readonly max: number }): number {
   return RETENTION_TIMEOUTS * electionTimeoutMs.max;
 }
-
-/**
- * The message that notifies a node of another cluster of the mismatch. Only its type and its envelope, which
- * identifies this cluster, matter.
- */
-export const FOREIGN_NODE_NOTICE = {
-  type: "IncarnationNotice",
-  term: 0,
-  incarnation: 0,
-  hasLostEntries: false,
-} as const;
 
 /** A cluster's name and uid. The uid is empty until it is known. */
 export type Cluster = Pick<PeerEnvelope, "clusterId" | "clusterUid">;

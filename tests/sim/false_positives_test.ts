@@ -7,6 +7,8 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { Random } from "../../sim/platform/random.ts";
 import { addressAt } from "../../sim/bootstrap.ts";
+import { isUnfinishedLastRecord } from "../../sim/checkers/durability_checker.ts";
+import { SimDisk } from "../../sim/platform/mod.ts";
 import { livenessPhase } from "../../sim/run.ts";
 import { SETTINGS } from "../../sim/dsl/scenario.ts";
 import type { Settings } from "../../sim/settings.ts";
@@ -16,6 +18,7 @@ import { World } from "../../sim/world.ts";
 import { ANONYMOUS } from "../../src/auth/mod.ts";
 import { encodeCommand } from "../../src/calls/mod.ts";
 import { LoggedCommand } from "../../src/state_machine/mod.ts";
+import { recordBytes } from "../../src/storage/mod.ts";
 import { slowTest } from "../support/slow.ts";
 
 /** Creates a world with fixed scenario settings, and its scenario context. */
@@ -225,6 +228,25 @@ for (const isOtherNodeWiped of [false, true]) {
     assertEquals(damagingLengths.length, 1);
   });
 }
+
+Deno.test("only a short write into the record at the very end of a file excuses damage", () => {
+  const path = "/data/log";
+  const record = new Uint8Array(recordBytes(32)).fill(1);
+  new DataView(record.buffer).setUint32(4, 32); // the body length
+  const isExcused = ({ spareBytes = 0, isContinued = false, damageOffset = 64 }) => {
+    const disk = new SimDisk({ random: () => 0.75 });
+    disk.makeDirectory("/data");
+    const file = disk.openAppend(path, { create: true });
+    file.append(new Uint8Array(64 + record.length + spareBytes));
+    disk.faults.shortWrite = 1;
+    const writtenBytes = file.append(record, 64);
+    disk.faults.shortWrite = 0;
+    if (isContinued) file.append(record.subarray(writtenBytes), 64 + writtenBytes);
+    return isUnfinishedLastRecord(disk, { path, offset: damageOffset, index: 1, problem: "" });
+  };
+  const cases = [{}, { spareBytes: 8 }, { isContinued: true }, { damageOffset: 0 }];
+  assertEquals(cases.map(isExcused), [true, false, false, false]);
+});
 
 // The history of seed 1136889369.
 Deno.test("an entry whose fsync failed does not become durable by a start with --rejoin", () => {

@@ -239,7 +239,8 @@ export class QueueConsumer<T> {
   #batchSize = DEFAULT_CONCURRENCY;
   /**
    * Whether the last batch was slow to download, in which case the next is a single message. On a slow link,
-   * the claims of a large batch would expire before any of its handlers could start.
+   * the claims of a large batch would expire before any of its handlers could start. A read that failed
+   * counts as slow too, and the next read is then allowed to finish (`#readClaimed`).
    */
   #wasDownloadSlow = false;
   #lastStartMs = 0;

@@ -20,6 +20,7 @@
  *
  * @module
  */
+import { FOREIGN_NODE_NOTICE } from "./incarnations.ts";
 import { becomeRejoining, emitOnce, hasWaited, haveResponded, rejoin } from "./rejoin_role.ts";
 import type { Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
@@ -27,8 +28,8 @@ import type { Entry, NodeId, PeerMessage } from "../types.ts";
 import { createRoleReason } from "../role_reasons.ts";
 
 /**
- * Starts with an empty log if no peer has any prior state. A server that knows of a cluster uid emits
- * `bootstrapRefused` instead. Returns whether it did either.
+ * Starts with an empty log if every peer that has responded is empty too, or has only just bootstrapped. A
+ * server that knows of a cluster uid emits `bootstrapRefused` instead. Returns whether it did either.
  */
 export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllResponded: boolean): boolean {
   const { isNewCluster: isForced = false, expectedUid = "" } = state.options;
@@ -37,8 +38,7 @@ export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllRespo
   );
   if (!state.rules.mayBootstrap(isForced, hasSeenPriorState)) return false;
   if (state.rules.refusesBootstrap(expectedUid !== "", role.heardUid !== "")) {
-    // The refusal stops the node, so wait even if bootstrap is forced. An unreachable voter may have the
-    // data.
+    // The event stops the node, so wait even if bootstrap is forced. An unreachable voter may have the data.
     if (!haveAllResponded) return false;
     emitOnce(state, role, { kind: "bootstrapRefused", clusterUid: expectedUid || role.heardUid });
     return true;
@@ -67,7 +67,7 @@ export function handleClusterUid(state: ServerState, from: NodeId, senderUid: st
 
 /**
  * Makes a leader or candidate show the uid in its log, which a peer has just shown to be committed. That peer
- * would otherwise not accept its entries (`checkLeaderUid`).
+ * would otherwise not accept its entries (`checkLeaderUid`). A follower learns of the commit from its leader.
  */
 function maybeAdoptUid(state: ServerState): void {
   if (state.committedConfiguration.clusterUid !== "" || state.role.name === "follower") return;
@@ -84,8 +84,7 @@ function maybeAdoptUid(state: ServerState): void {
  */
 export function checkLeaderUid(state: ServerState, leader: NodeId): string | undefined {
   if (state.committedConfiguration.clusterUid === "") return undefined;
-  const notice = { type: "IncarnationNotice", term: 0, incarnation: 0, hasLostEntries: false } as const;
-  state.outbox.send({ to: leader, message: notice });
+  state.outbox.send({ to: leader, message: FOREIGN_NODE_NOTICE });
   return "sender has not shown this cluster's uid yet";
 }
 

@@ -29,6 +29,17 @@ import type { ServerState } from "../state.ts";
 import type { NodeId, PeerMessage } from "../types.ts";
 
 /**
+ * The message that tells a node of another cluster, or one that may be, which cluster this is. Only its type
+ * and its envelope matter: no incarnation is older than 0, so the receiver has nothing to act on.
+ */
+export const FOREIGN_NODE_NOTICE = {
+  type: "IncarnationNotice",
+  term: 0,
+  incarnation: 0,
+  hasLostEntries: false,
+} as const;
+
+/**
  * Returns why a message must be ignored because of its sender's incarnation, or undefined. If a committed
  * incarnation has superseded the sender's, it also sends the sender an IncarnationNotice.
  */

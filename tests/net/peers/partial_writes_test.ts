@@ -1,17 +1,10 @@
 /** A peer link on a socket that accepts a few bytes at a time. */
 import { assertEquals } from "@std/assert";
 import { concat } from "@std/bytes";
-import { EventQueue } from "../../../sim/platform/event_queue.ts";
 import { PeerLink } from "../../../src/net/peers/peer_link.ts";
 import type { ConnectCallbacks } from "../../../src/runtime/platform.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { ManualStream, NO_TIMEOUTS, patternBytes } from "../../support/manual_stream.ts";
-
-/** Schedules `run`, and returns a function that cancels it. */
-function cancellable(events: EventQueue, delayMs: number, run: () => void): () => void {
-  let isCancelled = false;
-  events.after(delayMs, () => isCancelled || run());
-  return () => isCancelled = true;
-}
 
 for (const lingerMs of [0, 1_000]) {
   Deno.test(`a peer link with a linger of ${lingerMs} ms queues behind a partial write, and drops only whole frames`, () => {
@@ -46,16 +39,16 @@ for (const lingerMs of [0, 1_000]) {
     const frame = (number: number) => new Uint8Array(FRAME_BYTES).fill(number);
     for (const cause of ["reset", "end", "stall"] as const) {
       for (let breakAfterBytes = 0; breakAfterBytes <= 4 * FRAME_BYTES; breakAfterBytes++) {
-        const events = new EventQueue();
+        const clock = new ManualClock();
         const streams: ManualStream[] = [];
         const link = new PeerLink({
           host: "peer",
           port: 1,
           platform: {
-            now: () => events.nowMs,
-            after: (delayMs, run) => cancellable(events, delayMs, run),
+            now: clock.now,
+            after: (delayMs, run) => clock.after(delayMs, run),
             connect: (_host, _port, { onConnect }) =>
-              cancellable(events, 1, () => {
+              clock.after(1, () => {
                 const stream = new ManualStream();
                 streams.push(stream);
                 onConnect(stream);
@@ -66,21 +59,18 @@ for (const lingerMs of [0, 1_000]) {
           maxQueuedBytes: 1_000,
           onLoss: () => {},
         });
-        const runUntil = (untilMs: number) => {
-          while (events.runNext(untilMs));
-        };
         const unsent: number[] = [];
         const send = (...numbers: number[]) => {
           for (const number of numbers) link.send(frame(number), () => unsent.push(number));
         };
         send(1, 2);
-        runUntil(1);
+        clock.advance(1);
         send(3, 4); // queued behind the write in flight
         for (let i = 0; i < breakAfterBytes; i++) streams[0]?.accept(1);
         if (cause !== "stall") streams[0]?.[cause]();
-        runUntil(10_000);
+        clock.advance(10_000);
         send(5);
-        runUntil(10_001);
+        clock.advance(1);
         streams[1]?.drain();
 
         const message = `${cause} after ${breakAfterBytes} B`;

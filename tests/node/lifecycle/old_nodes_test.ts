@@ -3,7 +3,7 @@ import { assertEquals, assertExists } from "@std/assert";
 import type { PeerEnvelope, PeerMessage } from "../../../packraft/mod.ts";
 import { defaultClusterConfig } from "../../../src/config/mod.ts";
 import { ClusterIdentity } from "../../../src/node/cluster_identity.ts";
-import { FOREIGN_NODE_NOTICE } from "../../../src/replica/mod.ts";
+import { FOREIGN_NODE_NOTICE } from "../../../src/raft/mod.ts";
 import { Fixture } from "../../support/replica/fixture.ts";
 
 /** Returns the fatal error, if any, of a leaderless node 1 that gets this message from old nodes 2 and 3. */

@@ -1,7 +1,12 @@
 /** How the cluster uid keeps a server from bootstrapping by mistake, or from voting if it has. */
 import { assertEquals } from "@std/assert";
 import { encodeMembership } from "../../../packraft/mod.ts";
-import type { Configuration, Entry, HardState } from "../../../src/raft/mod.ts";
+import {
+  type Configuration,
+  type Entry,
+  FOREIGN_NODE_NOTICE,
+  type HardState,
+} from "../../../src/raft/mod.ts";
 import { ELECTION_MAX_MS, initialConfiguration } from "../../support/raft/harness.ts";
 import {
   appendRequest,
@@ -17,7 +22,7 @@ import { collectEvents, RejoinFixture } from "./fixture.ts";
 
 const UID = "ab".repeat(16);
 const OTHER_UID = "cd".repeat(16);
-const REFUSAL = { kind: "bootstrapRefused", clusterUid: UID };
+const REFUSED_EVENT = { kind: "bootstrapRefused", clusterUid: UID };
 const TERM_ONE: HardState = { currentTerm: 1, votedFor: 0 };
 
 /** The configuration in which the first leader has logged `clusterUid`. */
@@ -53,7 +58,7 @@ for (const isNewCluster of [false, true]) {
     Deno.test(`a server that ${cause} refuses a ${forced}bootstrap once every voter has responded`, () => {
       const node = start();
       assertEquals(collectEvents("bootstrapRefused", node, () => respondEmpty(node, 2)), []);
-      assertEquals(collectEvents("bootstrapRefused", node, () => respondEmpty(node, 3)), [REFUSAL]);
+      assertEquals(collectEvents("bootstrapRefused", node, () => respondEmpty(node, 3)), [REFUSED_EVENT]);
       assertEquals([node.view.role, node.persisted], ["rejoining", []]);
     });
   }
@@ -63,7 +68,7 @@ Deno.test("a sole voter with an expected uid refuses to bootstrap after the usua
   const node = new RejoinFixture("empty", { voters: [1], expectedUid: UID });
   node.pollPeers();
   assertEquals(node.events.filter(({ kind }) => kind === "bootstrapRefused"), []);
-  assertEquals(collectEvents("bootstrapRefused", node, () => {}), [REFUSAL]);
+  assertEquals(collectEvents("bootstrapRefused", node, () => {}), [REFUSED_EVENT]);
 });
 
 Deno.test("a founder that is late for the first commit waits for admission instead of refusing", () => {
@@ -147,7 +152,14 @@ Deno.test("a leader that knows of no commit shows a peer's uid if its log has it
     node.receive(3, preVoteResponse(1, 2), "");
     node.receive(3, voteResponse(2), "");
     assertEquals([node.view.role, node.view.committedConfiguration.clusterUid], ["leader", ""]);
-    node.receive(2, { type: "IncarnationNotice", term: 0, incarnation: 0, hasLostEntries: false }, UID);
+    node.receive(2, FOREIGN_NODE_NOTICE, UID);
     assertEquals([node.view.role, node.view.committedConfiguration.clusterUid], [role, shownUid]);
   }
+});
+
+Deno.test("a follower of a new cluster reports no change of configuration when its leader shows the uid", () => {
+  const node = new RejoinFixture("intact", { hardState: TERM_ONE, entries: firstEntries(UID) });
+  node.receive(2, appendRequest({ term: 1, prevLogIndex: 2, prevLogTerm: 1, leaderCommit: 2 }), UID);
+  assertEquals(node.view.committedConfiguration.clusterUid, UID);
+  assertEquals(node.events.filter(({ kind }) => kind === "configuration"), []);
 });
