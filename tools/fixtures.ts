@@ -6,13 +6,12 @@
  */
 import { fileURLToPath } from "node:url";
 import { VERSION } from "../src/version.ts";
+import { RELEASES } from "../tests/fixtures/released.ts";
 import { updateFixture } from "../tests/fixtures/update.ts";
 
-const heading = `## ${VERSION} — unreleased`;
-if (!Deno.readTextFileSync(new URL("../CHANGELOG.md", import.meta.url)).split("\n").includes(heading)) {
+if (VERSION in RELEASES) {
   console.error(
-    `CHANGELOG.md has no heading "${heading}", and a released version's fixture must not change; ` +
-      "start the next version (docs/internals/releasing.md)",
+    `${VERSION} is released, so its fixture must not change; start the next version (docs/internals/releasing.md)`,
   );
   Deno.exit(1);
 }

@@ -9,7 +9,7 @@
  * excluding the initial release. The length is this build's feature level. Add an entry whenever a release
  * adds a command or changes its semantics (`docs/internals/compatibility.md`).
  */
-export const FEATURE_LEVELS: readonly string[] = [];
+export const FEATURE_LEVELS: readonly string[] = ["0.2.0"];
 
 /**
  * The name by which a client shows that it can decode KeepAliveResponse. The client appends it to the

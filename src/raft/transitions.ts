@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { findFoundingLevels } from "./membership/feature_levels.ts";
 import { newReadings } from "./time/clock_readings.ts";
 import { newProgress } from "./replication/progress.ts";
 import { openElection, type Role } from "./role.ts";
@@ -111,12 +112,12 @@ export function appendNoop(state: ServerState, headers: { readonly headers?: Uin
 /**
  * Generates the cluster uid and appends it in a configuration entry, if the cluster has none yet. The entry
  * changes no members, so the new leader need not first commit an entry in its term. Once the entry commits,
- * every later leader has the uid.
+ * every later leader has the uid. The same entry sets the cluster's first feature level.
  */
 function maybeAssignClusterUid(state: ServerState): void {
   const { generateClusterUid } = state.options;
   if (state.configuration.clusterUid !== "" || generateClusterUid === undefined) return;
-  state.appendMembership({ clusterUid: generateClusterUid() });
+  state.appendMembership({ clusterUid: generateClusterUid(), ...findFoundingLevels(state) });
 }
 
 export function setRole(state: ServerState, role: Role, reason: RoleReason): void {

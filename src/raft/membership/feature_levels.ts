@@ -63,6 +63,16 @@ export function levelAt(state: ServerState, node: NodeId): number | undefined {
 }
 
 /**
+ * The feature levels with which a new cluster starts: those that all founders advertised as they bootstrapped.
+ * Otherwise the cluster's first commands would race with `maybeRaiseLevel`, and could have their old effects.
+ */
+export function findFoundingLevels(state: ServerState): Pick<Configuration, "levels"> {
+  const { options: { levels = [] }, others, rules } = state;
+  const level = rules.levelToRaise([levels.length, ...others.map(({ id }) => state.levels.get(id) ?? 0)]);
+  return level > featureLevel(state.configuration) ? { levels: levels.slice(0, level) } : {};
+}
+
+/**
  * Raises the cluster's feature level to the highest that all members support. This appends a configuration
  * entry, so it waits until no other membership change is pending.
  */
