@@ -305,7 +305,7 @@ export class Checker {
     this.#applied[entry.index - 1] = { entry, digest };
     this.times.applied(entry);
     this.guard(() => this.store.applied(entry, result));
-    if (result === undefined || result.kind === "stale" || result.kind === "invalid") return;
+    if (result === undefined || result.kind === "stale") return;
     if (result.index !== entry.index) return; // deduplicated, not executed again
     const command = new LoggedCommand(entry);
     const write = `${command.clientId.toHex()}/${command.sequence}`;

@@ -32,6 +32,7 @@ import {
   Slicer,
   type StateMachine,
   type Subscription,
+  UndecodableEntryError,
 } from "../state_machine/mod.ts";
 import { isKey, isValidPut, OPCODE_MARKER, readFields } from "./command.ts";
 import { applyCommand, requiredCommandLevel } from "./command_table.ts";
@@ -47,7 +48,6 @@ import { importState, type PortableState, RevisionView } from "./history/transfe
 import { type HistoryCursor, type HistoryWatch, HistoryWatches } from "./history/watches.ts";
 import { computeEntryBytes, estimateHistoryBytes, MAX_HISTORY_EXCESS_FRACTION } from "./quota.ts";
 import { readKey } from "./reads.ts";
-import { INVALID_COMMAND } from "./results.ts";
 import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES, MAX_BACKLOG_BYTES } from "./watch/change_log.ts";
 import { WatchSubscription } from "./watch/subscription.ts";
@@ -350,13 +350,13 @@ export class KeyValueMachine implements StateMachine {
   #applyCommand(command: Uint8Array, context: CommandContext): CommandWork {
     const { native } = this.#state.databases;
     if (command[0] !== OPCODE_MARKER) {
-      if (!isValidPut(command)) return INVALID_COMMAND;
+      if (!isValidPut(command)) throw new UndecodableEntryError(context.index, "command");
       const overQuota = this.#checkPutQuota(command);
       if (overQuota !== undefined) return overQuota;
       native.entries.put(command, context.digest, this.versionAt(context.index));
       return NO_RESULT;
     }
-    return applyCommand(this.#state, command, context.principal);
+    return applyCommand(this.#state, command, context);
   }
 
   /**

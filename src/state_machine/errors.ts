@@ -9,6 +9,7 @@ export type StateMachineErrorCode =
   | "brokenMachine"
   | "levelMismatch"
   | "snapshotMismatch"
+  | "undecodableEntry"
   | "upgradeRequired";
 
 const DEFAULT_ADVICE = "No data was lost; fix the state machine and restart the node";
@@ -52,6 +53,23 @@ export class SnapshotMismatchError extends DraftyError {
         "either this build misreads it, or the node that wrote it had corrupted memory",
     );
     this.parts = parts;
+  }
+}
+
+/**
+ * A committed entry has intact checksums, but this build cannot decode it. No leader logs what it cannot
+ * decode, so the entry meant something to the build that wrote it, and skipping it would lose a write.
+ */
+export class UndecodableEntryError extends DraftyError {
+  override readonly name = "UndecodableEntryError";
+  override readonly code = "undecodableEntry";
+  override readonly fault = "operator";
+
+  constructor(index: number, part: "command" | "envelope") {
+    super(
+      `cannot decode the ${part} of committed log entry ${index}, which was probably written by an unreleased ` +
+        "or modified build; the data is intact, so run that build, and move the data with export and import",
+    );
   }
 }
 

@@ -56,9 +56,7 @@ export type WriteResult =
   /** Not applied: the client already used this sequence number for a different write, applied at `index`. */
   | { readonly kind: "conflict"; readonly index: number }
   /** Not applied now: the result for this sequence number has been evicted. */
-  | { readonly kind: "stale" }
-  /** Not applied on any node: the entry is malformed. */
-  | { readonly kind: "invalid" };
+  | { readonly kind: "stale" };
 
 /**
  * A write applied at `index`. `digest` is the command's int32 hash, which distinguishes retries from other
@@ -374,7 +372,5 @@ export function mixResult(logDigest: number, result: WriteResult): number {
       return mixNumber(logDigest, 3);
     case "conflict":
       return mixNumber(logDigest, 11);
-    case "invalid":
-      return mixNumber(logDigest, 7);
   }
 }

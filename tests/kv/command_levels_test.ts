@@ -3,6 +3,7 @@ import { assertEquals } from "@std/assert";
 import fc from "../support/fast_check.ts";
 import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
+import { UndecodableEntryError } from "../../src/state_machine/mod.ts";
 import { MUTATION_KINDS, SAMPLE_COMMANDS } from "../support/kv/sample_commands.ts";
 import { atomic, decodeResult, encodeStoreCommand, mutation } from "../support/kv/store_commands.ts";
 
@@ -14,9 +15,14 @@ const KNOWN = [...SAMPLE_COMMANDS.values(), atomic([mutation("deleteRange", "")]
 const requiredLevel = (command: Uint8Array) => new KeyValueMachine().requiredLevel(command);
 
 function isUnderstood(command: Uint8Array): boolean {
-  const result = new KeyValueMachine().apply(command, { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 });
-  // Puts and deletes have shorter results.
-  return result.length <= 1 || decodeResult(result).rejection !== "invalidCommand";
+  try {
+    const result = new KeyValueMachine().apply(command, { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 });
+    // Puts and deletes have shorter results.
+    return result.length <= 1 || decodeResult(result).rejection !== "invalidCommand";
+  } catch (error) {
+    if (error instanceof UndecodableEntryError) return false;
+    throw error;
+  }
 }
 
 // `tests/fixtures/command_levels.ts` pins the level of each command.

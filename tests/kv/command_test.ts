@@ -1,8 +1,9 @@
-/** Command encoding: valid commands round-trip and invalid ones have no effect. */
+/** Command encoding: valid commands round-trip and invalid ones are never applied. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "../support/fast_check.ts";
 import { ByteWriter, PackraftError } from "../../packraft/mod.ts";
 import { type Command, decodeCommand, encodeCommand, KeyValueMachine, Store } from "../../src/kv/mod.ts";
+import { UndecodableEntryError } from "../../src/state_machine/mod.ts";
 import { createEntry, put } from "../support/kv/commands.ts";
 
 const NO_VALUE = new Uint8Array();
@@ -16,7 +17,6 @@ const COMMANDS: fc.Arbitrary<Command> = fc.record({
   value: fc.uint8Array({ maxLength: 300 }),
 }).map((command) => command.kind === "put" ? command : { ...command, value: NO_VALUE });
 
-const INVALID_COMMAND = [2, 0, 1, 0, 0, 0];
 const context = { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 };
 
 function isCommand(data: Uint8Array): boolean {
@@ -43,10 +43,9 @@ Deno.test("the store applies exactly the commands that decodeCommand() accepts",
     changed[16 + at % 40] = byte;
     const session = new Uint8Array(19);
     const machine = new KeyValueMachine();
-    const result = [...machine.apply(changed, context)];
-    const isUnderstood = isCommand(Uint8Array.of(...session, ...changed));
-    assertEquals(result.join() !== INVALID_COMMAND.join(), isUnderstood);
-    if (!isUnderstood) assertEquals(machine.itemCount, 0);
+    if (isCommand(Uint8Array.of(...session, ...changed))) return void machine.apply(changed, context);
+    assertThrows(() => machine.apply(changed, context), UndecodableEntryError);
+    assertEquals(machine.itemCount, 0);
   }));
 });
 
@@ -63,8 +62,9 @@ Deno.test("a command with an oversized key or value is invalid", () => {
     writer.bytes(new Uint8Array(key).fill(7));
     writer.bytes(new Uint8Array(value));
     const command = writer.finish();
-    const result = new KeyValueMachine().apply(command, context);
-    assertEquals([...result], isValid ? [] : INVALID_COMMAND, `${key} ${value}`);
+    const apply = () => new KeyValueMachine().apply(command, context);
+    if (isValid) assertEquals([...apply()], []);
+    else assertThrows(apply, UndecodableEntryError);
     assertEquals(
       isCommand(Uint8Array.of(...new Uint8Array(19), ...command.subarray(0, 2_100))),
       isValid && value === 0,

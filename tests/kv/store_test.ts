@@ -3,6 +3,7 @@ import fc from "../support/fast_check.ts";
 import { encodeMembership, type Entry, type Member } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import type { Command } from "../../src/kv/mod.ts";
+import { UndecodableEntryError } from "../../src/state_machine/mod.ts";
 import { bytes, createEntry, put, remove, summarizeResult } from "../support/kv/commands.ts";
 import { goldenFile } from "../support/golden.ts";
 import goldenText from "./testdata/store.golden" with { type: "text" };
@@ -67,10 +68,10 @@ Deno.test("a no-op changes only lastApplied", () => {
   assertEquals([store.lastApplied, store.digest], [2, digest]);
 });
 
-Deno.test("a malformed command has no effect and does not throw (drafty #11)", () => {
+Deno.test("a malformed envelope is not skipped", () => {
   const store = createStore(put(1, 1, "a", "x"));
   const data = new Uint8Array([9, 9, 9]);
-  assertEquals(store.apply({ index: 2, term: 1, kind: "command", data }), { kind: "invalid" });
+  assertThrows(() => store.apply({ index: 2, term: 1, kind: "command", data }), UndecodableEntryError);
   assertEquals(formatEntries(store), ["a=x"]);
 });
 

@@ -210,6 +210,8 @@ for (const isOtherNodeWiped of [false, true]) {
     for (let valueBytes = 0; valueBytes < 400; valueBytes += 8) {
       const { world, c } = createScenario({ nodes: 3, segmentBytes: 2_048 });
       c.elect(1);
+      // Use up most of the space. A longer record would have a sector of zeros, which shows that it is torn.
+      c.put("padding", "p".repeat(600));
       c.settle();
       if (isOtherNodeWiped) c.wipe(2);
       c.disk(3, { shortWrite: 1 });

@@ -22,6 +22,7 @@ import {
   ReplicatedState,
   type StateMachine,
   StateMachineError,
+  UndecodableEntryError,
   UpgradeRequiredError,
   writeSession,
 } from "../../src/state_machine/mod.ts";
@@ -136,7 +137,7 @@ Deno.test("contract violations are reported as StateMachineError", () => {
   }
 });
 
-Deno.test("prefetch() receives upcoming commands in small groups, without malformed ones", () => {
+Deno.test("prefetch() receives upcoming commands in small groups", () => {
   const state = stateAfter("before");
   const calls: [first: string, count: number, runs: number][] = [];
   Object.assign(state.machine, {
@@ -144,10 +145,16 @@ Deno.test("prefetch() receives upcoming commands in small groups, without malfor
       calls.push([decoder.decode(commands[0]), commands.length, state.machine.runs]),
   });
   const entries = Array.from({ length: 100 }, (_, at) => createEntry(at + 2, `${at}`));
-  entries[50] = { index: 52, term: 1, kind: "command", data: new Uint8Array(3) };
   state.apply(createBatch(entries.map(({ data }) => data), 2));
-  assertEquals(calls, [["0", 63, 1], ["64", 36, 64]]);
+  assertEquals(calls, [["0", 64, 1], ["64", 36, 65]]);
   assertEquals(state.machine.last, "99");
+});
+
+Deno.test("a malformed envelope stops a custom state machine too, before any later command", () => {
+  const state = stateAfter("before");
+  const batch = createBatch([createEntry(2, "a").data, new Uint8Array(3), createEntry(4, "after").data], 2);
+  assertThrows(() => state.apply(batch), UndecodableEntryError, "envelope of committed log entry 3,");
+  assertEquals(state.machine.last, "before");
 });
 
 Deno.test("a retry is prefetched but not applied", () => {
@@ -169,12 +176,12 @@ function createBatch(commands: readonly Uint8Array[], index: number): Entry {
   return { index, term: 1, kind: "command", ...batch.take(new ByteArena()) };
 }
 
-slowTest("a batch is equivalent to its individual commands, including duplicates and malformed ones", () => {
+slowTest("a batch is equivalent to its individual commands, including duplicates", () => {
   // Client ids differ in a single byte at any position.
-  const write = fc.tuple(fc.nat(15), fc.nat(1), fc.nat(9), fc.nat(2), fc.nat(1)).map(([at, byte, ...rest]) =>
-    Uint8Array.of(...new Uint8Array(16).with(at, byte), ...rest)
+  const write = fc.tuple(fc.nat(15), fc.nat(1), fc.nat(9), fc.nat(2)).map(([at, byte, ...rest]) =>
+    Uint8Array.of(...new Uint8Array(16).with(at, byte), ...rest, 0)
   );
-  const commands = fc.array(fc.oneof(write, write, fc.uint8Array({ maxLength: 18, size: "max" })), {
+  const commands = fc.array(write, {
     minLength: 1,
     maxLength: 150,
     size: "max",

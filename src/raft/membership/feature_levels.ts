@@ -82,6 +82,8 @@ export function maybeRaiseLevel(state: ServerState, leader: Leader): void {
   // Each level has a name. Don't raise the level if this build and the log have different names for an
   // existing one: the new entry would list this build's names, and then no build could apply the whole log.
   if (hasConflictingLevels(configuration, levels)) return;
+  // Apply the inherited log first. If this build cannot, the build that wrote it must still be able to open it.
+  if (state.lastApplied < leader.termStartIndex) return;
   if (leader.transfer !== undefined || checkChangeAllowed(state, leader) !== undefined) return;
   const known = configuration.members.map(({ id }) => levelAt(state, id) ?? 0);
   // Also wait for removed members that still receive entries. Such a node should stop because it was removed,

@@ -44,8 +44,6 @@ export function rejectedWrite(result: Exclude<WriteResult, { readonly kind: "don
         `this id was already used by a different write at entry ${result.index}; use a unique id for each write`,
         "idReused",
       );
-    case "invalid":
-      return error("badRequest", "notDone", 0, "this version does not support the command");
   }
 }
 

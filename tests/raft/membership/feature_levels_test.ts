@@ -205,3 +205,34 @@ Deno.test("an outdated node cannot rejoin, and reports the required version", ()
   cluster.wait(3 * ELECTION_MAX_MS);
   assertEquals(cluster.server(3).view.role !== "rejoining", true);
 });
+
+Deno.test("a new cluster logs the level that all founders support with its uid, before any command", () => {
+  const firstLevels = (...known: number[]) => {
+    const cluster = new RaftCluster(known.length, (id) => ({
+      levels: LEVELS.slice(0, known[id - 1]),
+      diskState: "empty",
+      generateClusterUid: () => "0".repeat(32),
+    }));
+    cluster.wait(3 * ELECTION_MAX_MS);
+    const { index, levels } = cluster.server(1).view.committedConfiguration;
+    return [index, levels];
+  };
+  assertEquals(firstLevels(2), [2, LEVELS]);
+  assertEquals(firstLevels(2, 1, 2), [2, LEVELS.slice(0, 1)]);
+  assertEquals(firstLevels(2, 2, 0), [2, undefined]);
+});
+
+Deno.test("a leader raises the level only once it has applied the log that it inherited", () => {
+  const leader = createLeader([1, 2], 1, [], { levels: LEVELS });
+  const beat = () => {
+    leader.take();
+    while (leader.pendingWrites.length > 0) leader.finishWrite();
+    leader.step({ kind: "message", from: 2, level: 2, message: appendResponse({ term: 1, matchIndex: 1 }) });
+    leader.take();
+    leader.wait(HEARTBEAT_MS);
+    return [leader.view.commitIndex, leader.view.configuration.levels];
+  };
+  assertEquals(beat(), [1, undefined]);
+  leader.finishApply();
+  assertEquals(beat(), [1, LEVELS]);
+});
