@@ -24,6 +24,10 @@ export const GENERATORS: Subtasks = {
     summary: "The bytes of the valid vectors in packraft/vectors.json, from their values",
     args: ["run", "--allow-write=packraft/vectors.json", "tools/vectors.ts"],
   },
+  package: {
+    summary: "package.json, for npm install git+URL",
+    args: ["task", "package", "--manifest"],
+  },
   fixtures: {
     summary: "This version's disk and wire formats, for compatibility tests (only if named)",
     args: ["run", "--allow-all", "tools/fixtures.ts"],

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { pathToFileURL } from "node:url";
 import { shellWord } from "./formats/shell_quoting.ts";
 import { withSlashes } from "../config/paths.ts";
 
@@ -50,9 +51,11 @@ export function displayCommand(): string {
   // has the same name without ".bundle".
   const launcher = /^\/(.*)\.bundle$/.exec(decodeURIComponent(pathname))?.[1];
   if (launcher !== undefined) {
-    return launcher.includes("/node_modules/") ? "npx --no-install @drafty/server" : displayPath(launcher);
+    return launcher.includes("/node_modules/") ? "npx --no-install drafty" : displayPath(launcher);
   }
   if (isScript(pathname)) return displayPath(decodeURIComponent(pathname));
+  // `deno install -g` runs the source with a copy of `deno.json`, so there may be no task to run here.
+  if (!`${pathToFileURL(Deno.cwd())}/`.startsWith(new URL(".", Deno.mainModule).href)) return "drafty";
   // If Deno came from npm, it may not be on the PATH.
   const deno = withSlashes(Deno.execPath()).includes("/node_modules/")
     ? `npx --yes deno@${Deno.version.deno}`

@@ -65,7 +65,7 @@ export async function spawnNode(
 
 /**
  * Returns the Deno executable and the arguments that run a test node's script. The script is in the same
- * source tree as this file, except in the npm package, where the server is installed separately.
+ * source tree as this file, except under npm, where it is in the package from git or in the server package.
  */
 async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   const url: string | undefined = import.meta.url; // undefined in CommonJS
@@ -77,12 +77,19 @@ async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   }
   const { Module: { createRequire } } = await import("node:module");
   try {
-    const script = createRequire(url ?? `${globalThis.process.cwd()}/package.json`)
-      .resolve("@drafty/server/test_node.js");
+    const script = findScript(createRequire(url ?? `${globalThis.process.cwd()}/package.json`));
     // Run the real Deno executable. The npm package's `bin` may be a wrapper, and killing that with SIGKILL
     // would leave the node running.
     return [createRequire(script)("deno/install_api.cjs").runInstall(), "--no-config", "--no-lock", script];
   } catch (cause) {
     throw new TestClusterError("cannot find the drafty server; run npm install -D @drafty/server", { cause });
+  }
+}
+
+function findScript(require: { resolve(specifier: string): string }): string {
+  try {
+    return require.resolve("@drafty/drafty/test_node.js");
+  } catch {
+    return require.resolve("@drafty/server/test_node.js");
   }
 }

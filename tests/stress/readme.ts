@@ -53,7 +53,10 @@ function toScript(readme: string): string {
     "umask 002",
     "trap 'kill $(jobs -p) 2>/dev/null || true' EXIT",
   ];
-  for (const [, language, code = ""] of readme.matchAll(/^```(sh|js)\n(.*?)^```/gms)) {
+  const installation = /^## Install from git.*?(?=^## )/ms.exec(readme)![0];
+  for (
+    const [, language, code = ""] of readme.replace(installation, "").matchAll(/^```(sh|js)\n(.*?)^```/gms)
+  ) {
     if (language === "js") {
       lines.push(`cat >app.mjs <<'END'\n${code}END`, /`(npx [^`]* app\.mjs)`/.exec(readme)![1]!);
       continue;
@@ -70,7 +73,25 @@ function toScript(readme: string): string {
       if (line === "./drafty status") lines.push("./drafty --node 3 >>node3.log 2>&1 &", WAIT_UNTIL_HEALTHY);
     }
   }
-  return lines.join("\n");
+  return [...lines, ...toInstallationScript(installation)].join("\n");
+}
+
+/** Installs the clone into an empty project with an empty cache, and repeats the quick start there. */
+function toInstallationScript(section: string): string[] {
+  const [install = "", start = ""] = /^```sh\n(.*?)^```/ms.exec(section)![1]!.split("\n");
+  const drafty = start.replace(" --node 1", "");
+  return [
+    `url=$(node -p "url.pathToFileURL(process.cwd()).href") app=$PWD/app.mjs`,
+    'mkdir ~/shop && cd ~/shop && echo {} >package.json && cp "$app" .',
+    `npm_config_cache=~/empty-cache DENO_DIR=~/empty-deno ${install.replace("git+URL", '"git+$url"')}`,
+    // npx does not forward signals, so each node gets a process group.
+    "set -m",
+    "trap 'for job in $(jobs -p); do kill -- -$job; done' EXIT",
+    ...[1, 2, 3].map((node) => `${drafty} --node ${node} >node${node}.log 2>&1 &`),
+    WAIT_UNTIL_HEALTHY.replace("./drafty", drafty),
+    `${drafty} client putrnd`,
+    '[ "$(node app.mjs)" = v2 ]',
+  ];
 }
 
 async function run(program: string, args: string[], options: Deno.CommandOptions = {}): Promise<void> {

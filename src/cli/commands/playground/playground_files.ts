@@ -43,7 +43,7 @@ async function readPage(): Promise<Record<string, string>> {
   const names = entries.map(({ name }) => name).filter((name) => /^\w+\.(css|html|js)$/.test(name)).sort();
   if (names.length === 0) {
     throw new UsageError(
-      "the JSR package does not include the playground; install @drafty/server, and run npx --no-install @drafty/server playground",
+      "the JSR package does not include the playground; install @drafty/server, and run npx --no-install drafty playground",
     );
   }
   return Object.fromEntries(names.map((name) => [name, Deno.readTextFileSync(new URL(name, folder))]));
