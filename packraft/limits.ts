@@ -27,8 +27,10 @@ export const MAX_ENTRY_DATA_BYTES: number = MAX_COMMAND_BYTES + 128;
 export const MAX_HEADERS_BYTES = 128;
 /** Maximum size of a command result. Up to a thousand per client are cached for retries. */
 export const MAX_RESULT_BYTES = 1024;
-/** Maximum size of a state machine query. */
-export const MAX_QUERY_BYTES = 64 * 1024;
+/** Maximum size of a state machine query. It has room for the largest read of many keys. */
+export const MAX_QUERY_BYTES = 1536 * 1024;
+/** Maximum size of a subscription's query, which a node keeps for as long as the subscription lasts. */
+export const MAX_SUBSCRIPTION_QUERY_BYTES = 64 * 1024;
 /** Maximum size of one query result: the largest key and value plus metadata. */
 export const MAX_QUERY_RESULT_BYTES: number = MAX_VALUE_BYTES + MAX_KEY_BYTES + 256;
 /** Maximum number of results in a QueryResponse, or events in a SubscribeResponse. */
@@ -112,6 +114,10 @@ export const MAX_MUTATIONS = 1_000;
 export const MAX_FAILED_CHECKS = 32;
 /** Maximum number of ranges per read, and of range deletes per transaction. */
 export const MAX_RANGES = 10;
+/** Maximum number of keys per read of many keys. */
+export const MAX_READ_KEYS = 10_000;
+/** Maximum total size of the keys that a client puts in one read of many keys. */
+export const MAX_READ_KEY_BYTES = 1024 * 1024;
 /** The most increments whose results a transaction returns. They must fit in `MAX_RESULT_BYTES`. */
 export const MAX_SUMS = 64;
 /** Maximum number of keys, and separately of ranges, in a watch. */

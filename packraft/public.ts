@@ -177,6 +177,7 @@ export {
   type Range,
   type Read,
   READ_RESULT,
+  type ReadMany,
   type ReadResult,
   type RevisionFields,
   STORE_COMMANDS,

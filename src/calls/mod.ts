@@ -147,6 +147,7 @@ export {
   encodeQuery,
   type ReadResult,
   StoreCalls,
+  type StreamedReadOptions,
   type SubmitOptions,
   type SubmitResult,
   type WatchChange,

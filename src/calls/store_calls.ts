@@ -20,10 +20,13 @@ import {
   LOCK_RESULT,
   type LockResult,
   MAX_RANGES,
+  MAX_READ_KEY_BYTES,
+  MAX_READ_KEYS,
   PackraftError,
   type Range,
   type Read,
   READ_RESULT,
+  type ReadMany,
   STORE_COMMANDS,
   STORE_QUERIES,
   type StoreCommands,
@@ -31,7 +34,8 @@ import {
   type StoreQueries,
   type WatchEvents,
 } from "../../packraft/mod.ts";
-import { ProtocolError, RequestError } from "./errors.ts";
+import { FailedPreconditionError, ForbiddenError, ProtocolError, RequestError } from "./errors.ts";
+import { keyBounds } from "./keys.ts";
 import { toRejectedError } from "./rejections.ts";
 import type { CallOptions, ReadOptions, WriteOptions } from "./validation.ts";
 import type { QueryResult } from "./read_results.ts";
@@ -52,6 +56,11 @@ export interface ReadResult {
   readonly version: number;
   /** In request order. */
   readonly ranges: readonly Omit<RangePage, "range">[];
+}
+
+export interface StreamedReadOptions extends ReadOptions {
+  /** The client stops reading from the node while this many bytes are unconsumed. Default: no limit. */
+  readonly maxBufferedBytes?: number | undefined;
 }
 
 export interface SubmitOptions extends CallOptions {
@@ -90,7 +99,8 @@ export interface WatchResponse {
  */
 const COMMAND_MARKER = 0;
 
-const MAX_CONCURRENT_READS = 100;
+/** The size of the largest query that a node of 0.1.0 accepts. */
+const OLD_MAX_QUERY_BYTES = 64 * 1024;
 
 /** The commands and queries of the key-value store. A subclass decides how they reach it. */
 export abstract class StoreCalls {
@@ -112,7 +122,7 @@ export abstract class StoreCalls {
   abstract queryStream<Name extends keyof StoreQueries>(
     name: Name,
     fields: StoreQueries[Name],
-    options?: ReadOptions,
+    options?: StreamedReadOptions,
   ): AsyncGenerator<QueryResult, void>;
 
   /**
@@ -159,31 +169,76 @@ export abstract class StoreCalls {
     return { version: appliedIndex, ranges };
   }
 
-  /** Reads any number of whole ranges, `MAX_RANGES` per request. `version` is that of the oldest response. */
+  /**
+   * Reads keys and whole ranges at a single point in time. Returns the entries of the keys that exist, in
+   * order, and then those of each range.
+   */
   async readMany(
-    database: string,
-    bounds: readonly Pick<Range, "from" | "before">[],
+    read: ReadMany,
     options?: ReadOptions,
-  ): Promise<ReadResult> {
-    const unread = bounds.map((range): Range => ({ ...range, limit: 0, reverse: false, select: "entries" }));
-    const results: ReadResult[] = [];
-    for (let at = 0; at < unread.length;) {
-      const reads: Promise<ReadResult>[] = [];
-      for (; at < unread.length && reads.length < MAX_CONCURRENT_READS; at += MAX_RANGES) {
-        reads.push(this.read({ database, ranges: unread.slice(at, at + MAX_RANGES) }, options));
-      }
-      results.push(...await Promise.all(reads));
+  ): Promise<{ version: number; entries: StoredEntry[] }> {
+    const { database, keys, ranges } = read;
+    const keyBytes = keys.reduce((sum, { length }) => sum + length, 0);
+    if (keys.length > MAX_READ_KEYS || keyBytes > MAX_READ_KEY_BYTES) {
+      throw new RequestError(
+        `too many keys for one read: ${keys.length} keys of ${keyBytes} B, limit ${MAX_READ_KEYS} keys and ` +
+          `${MAX_READ_KEY_BYTES} B; read them in several calls, or list a prefix`,
+      );
     }
-    return {
-      version: results.reduce((oldest, { version }) => Math.min(oldest, version), Infinity),
-      ranges: results.flatMap(({ ranges }) => ranges),
-    };
+    // A plain read is quicker for a few keys, because the node serves it in one step.
+    const { results, appliedIndex } = keys.length + ranges.length <= MAX_RANGES
+      ? await this.query(
+        "read",
+        { database, ranges: [...keys.map(keyBounds), ...ranges].map(toWholeRange) },
+        options,
+      )
+      : await this.#queryMany(read, options);
+    const entries = results.flatMap((result) => decodeResult(READ_RESULT, result).entries);
+    return { version: appliedIndex, entries };
+  }
+
+  /** Sends the `readMany` query, and says what to do if the node is too old for it. */
+  async #queryMany(read: ReadMany, options: ReadOptions | undefined): Promise<QueryResult> {
+    const requireSupport = () =>
+      this.query("readMany", { ...read, keys: [], ranges: [] }, { ...options, onAge: undefined }).catch(
+        (error) => {
+          if (!mayBeUnknownQuery(error)) throw error;
+          throw new FailedPreconditionError(
+            `reading more than ${MAX_RANGES} keys at once needs drafty 0.2.0; upgrade the nodes first`,
+            "levelTooLow",
+          );
+        },
+      );
+    // An older node would close the connection on a large query, instead of rejecting it.
+    if (encodeQuery("readMany", read).length > OLD_MAX_QUERY_BYTES) await requireSupport();
+    return await this.query("readMany", read, options).catch(async (error) => {
+      if (mayBeUnknownQuery(error)) await requireSupport();
+      throw error;
+    });
+  }
+
+  /**
+   * Streams one range at a single point in time. A small range costs one ordinary request, and only a large one
+   * needs `readStream` with its connection.
+   */
+  async *readRange(
+    database: string,
+    range: Range,
+    options?: StreamedReadOptions,
+  ): AsyncGenerator<RangePage & { readonly version: number }, void> {
+    const { maxBufferedBytes: _, ...plainOptions } = options ?? {};
+    const small = await this.query("readIfSmall", { database, range }, { ...plainOptions, onAge: undefined })
+      .catch((error) => mayBeUnknownQuery(error) ? undefined : Promise.reject(error));
+    if (!small?.results.length) return yield* this.readStream({ database, ranges: [range] }, options);
+    const { results, appliedIndex, ageMs } = small;
+    options?.onAge?.({ appliedIndex, ageMs });
+    for (const result of results) yield { ...decodeResult(READ_RESULT, result), version: appliedIndex };
   }
 
   /** Like `read()`, but yields pages as they arrive. Throws if the node fails before the last one. */
   async *readStream(
     read: Read,
-    options?: ReadOptions,
+    options?: StreamedReadOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
     for await (const { results, appliedIndex } of this.queryStream("read", read, options)) {
       for (const result of results) {
@@ -209,6 +264,16 @@ export abstract class StoreCalls {
     const { version } = await this.read({ database: "", ranges: [] }, options);
     return version;
   }
+}
+
+function toWholeRange(bounds: Pick<Range, "from" | "before">): Range {
+  return { ...bounds, limit: 0, reverse: false, select: "entries" };
+}
+
+/** Whether this is how an older node rejects a query that it does not know. To a scoped token, that is forbidden. */
+function mayBeUnknownQuery(error: unknown): boolean {
+  return error instanceof ForbiddenError ||
+    (error instanceof RequestError && error.message.includes("invalid query"));
 }
 
 export function decodeResult<T>(codec: Pick<Codec<T>, "read">, result: Uint8Array): T {

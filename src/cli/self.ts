@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { pathToFileURL } from "node:url";
 import { shellWord } from "./formats/shell_quoting.ts";
 import { withSlashes } from "../config/paths.ts";
 
@@ -55,7 +54,8 @@ export function displayCommand(): string {
   }
   if (isScript(pathname)) return displayPath(decodeURIComponent(pathname));
   // `deno install -g` runs the source with a copy of `deno.json`, so there may be no task to run here.
-  if (!`${pathToFileURL(Deno.cwd())}/`.startsWith(new URL(".", Deno.mainModule).href)) return "drafty";
+  const clone = withSlashes(Deno.realPathSync(new URL(".", Deno.mainModule))).replace(/\/?$/, "/");
+  if (!`${withSlashes(Deno.cwd())}/`.startsWith(clone)) return "drafty";
   // If Deno came from npm, it may not be on the PATH.
   const deno = withSlashes(Deno.execPath()).includes("/node_modules/")
     ? `npx --yes deno@${Deno.version.deno}`

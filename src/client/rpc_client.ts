@@ -14,6 +14,7 @@ import {
   MAX_COMMAND_BYTES,
   MAX_PORT,
   MAX_QUERY_BYTES,
+  MAX_SUBSCRIPTION_QUERY_BYTES,
   type Member,
   type MemberAddress,
   type MembersResponse,
@@ -38,6 +39,7 @@ import {
   type QueryResult,
   readAge,
   type ReadOptions,
+  type StreamedReadOptions,
   type SubmitResult,
   TimeoutError,
   validateOptions,
@@ -157,7 +159,7 @@ export class RpcClient {
   async *stream<Type extends ClientResponse["type"]>(
     request: ClientRequest,
     responseType: Type,
-    options?: CallOptions,
+    options?: StreamOptions,
   ): AsyncGenerator<ClientResponseOf<Type>, void> {
     const pages = new PageStream(
       this.#caller,
@@ -223,9 +225,9 @@ export class RpcClient {
    */
   async *queryStream(
     query: Uint8Array | string,
-    options?: QueryOptions,
+    options?: QueryOptions & StreamedReadOptions,
   ): AsyncGenerator<QueryResult, void> {
-    validateOptions(options, QUERY_OPTIONS);
+    validateOptions(options, { ...QUERY_OPTIONS, maxBufferedBytes: "any" });
     const request = createQueryRequest(
       query,
       options?.stale === true ? "stale" : this.readFrom,
@@ -270,7 +272,7 @@ export class RpcClient {
     decode: (events: readonly Uint8Array[], progressIndex: number) => Item,
   ): ResponseStream<Item> {
     validateOptions(options, SUBSCRIBE_OPTIONS);
-    const bytes = checkedBytes("query", query, MAX_QUERY_BYTES);
+    const bytes = checkedBytes("query", query, MAX_SUBSCRIPTION_QUERY_BYTES);
     const request = {
       type: "SubscribeRequest",
       query: bytes,

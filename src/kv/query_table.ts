@@ -15,7 +15,7 @@ import {
 import { readRange } from "./history/range_read.ts";
 import { coversTransaction, type KeyAccess } from "./key_access.ts";
 import { listMessages, queryMessage, queryStats } from "./queue_reads.ts";
-import { listDatabases, listLeases, queryRanges } from "./reads.ts";
+import { listDatabases, listLeases, queryIfSmall, queryMany, queryRanges } from "./reads.ts";
 import type { KeyValueState } from "./state.ts";
 
 type Results = Iterable<Uint8Array>;
@@ -38,6 +38,12 @@ interface Row<Fields> {
 const QUERIES: { readonly [Name in keyof StoreQueries]: Row<StoreQueries[Name]> } = {
   data: { role: "read", keys: (_, may) => may.allKeys(), run: (_, __, machine) => machine.encodedEntries() },
   read: { role: "read", keys: (read, may) => read.ranges.every(may.range), run: queryRanges },
+  readMany: {
+    role: "read",
+    keys: ({ keys, ranges }, may) => keys.every(may.key) && ranges.every(may.range),
+    run: queryMany,
+  },
+  readIfSmall: { role: "read", keys: ({ range }, may) => may.range(range), run: queryIfSmall },
   databases: { role: "read", keys: () => false, run: (_, getState) => listDatabases(getState) },
   leases: { role: "admin", keys: () => false, run: (_, getState) => listLeases(getState) },
   watch: {

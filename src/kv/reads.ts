@@ -19,8 +19,10 @@ import {
   type Range,
   type Read,
   READ_RESULT,
+  type ReadMany,
   STORED_ENTRY,
   type StoredEntry,
+  type StoreQueries,
 } from "../../packraft/mod.ts";
 import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../state_machine/mod.ts";
 import type { StoreTime } from "./expiry/leases.ts";
@@ -44,9 +46,14 @@ import { type History, INITIAL_METADATA } from "./history/history.ts";
 const PAGE_BYTES = 64 * 1024;
 /** Reads of up to this many entries skip the read view if they fit in one page. */
 const MAX_EAGER_ENTRIES = 1_024;
+/** The most entries, and bytes of entries, that `readIfSmall` returns. */
+const MAX_SMALL_READ_ENTRIES = 4_096;
+const MAX_SMALL_READ_BYTES = 1024 * 1024;
 /** The minimum encoded size of an entry's metadata. */
 const MIN_METADATA_BYTES = STORED_ENTRY.minBytes - KEY_VALUE_PAIR.minBytes;
 const INITIAL_BUFFER_BYTES = 1_024;
+const ALL_KEYS = { from: new Uint8Array(), before: new Uint8Array() };
+const WHOLE_RANGE = { limit: 0, reverse: false, select: "entries" } as const;
 const BEFORE_ANY_EXPIRY: StoreTime = { timeMs: -1, elapsedMs: -1, index: 0, cutoffs: [] };
 
 /**
@@ -66,6 +73,35 @@ function getReadTime(entries: EntryStore, state: KeyValueState): StoreTime {
  */
 export function queryRanges(read: Read, getState: () => KeyValueState): Iterable<Uint8Array> {
   return readEagerly(read, getState(), MAX_SMALL_RESPONSE_BYTES) ?? readLazily(read, getState);
+}
+
+/** Runs a range query unless its result is large, in which case the client streams it on a connection of its own. */
+export function queryIfSmall(
+  { database, range }: StoreQueries["readIfSmall"],
+  getState: () => KeyValueState,
+): Iterable<Uint8Array> {
+  const read = { database, ranges: [range] };
+  return readEagerly(read, getState(), MAX_SMALL_RESPONSE_BYTES) ?? readLazilyIfSmall(read, getState);
+}
+
+function* readLazilyIfSmall(read: Read, getState: () => KeyValueState): Generator<Uint8Array> {
+  const isSmall = (range: Range) => {
+    const store = getState().databases.get(read.database)?.entries;
+    if (store === undefined) return true;
+    const count = applyLimit(range, store.countIn(toScanRange(range)));
+    return count <= MAX_SMALL_READ_ENTRIES &&
+      (range.select !== "entries" || store.sizeOfFirst(toScanRange(range), count) <= MAX_SMALL_READ_BYTES);
+  };
+  if (read.ranges.every(isSmall)) yield* readLazily(read, getState);
+}
+
+/** Reads many keys and whole ranges. The keys count as range 0. */
+export function queryMany(
+  { database, keys, ranges }: ReadMany,
+  getState: () => KeyValueState,
+): Iterable<Uint8Array> {
+  const read = { database, ranges: [ALL_KEYS, ...ranges].map((bounds) => ({ ...bounds, ...WHOLE_RANGE })) };
+  return readLazily(read, getState, keys);
 }
 
 /**
@@ -171,18 +207,26 @@ function encodeRangeResult(
 /**
  * Runs a range query as its results are pulled. The database is looked up when the first result is pulled,
  * because it may have been dropped by then.
+ *
+ * @param keys if given, the first range consists of these keys
  */
-function* readLazily(read: Read, getState: () => KeyValueState): Generator<Uint8Array> {
-  const source = startRead(read, getState);
+function* readLazily(
+  read: Read,
+  getState: () => KeyValueState,
+  keys?: readonly Uint8Array[],
+): Generator<Uint8Array> {
+  const source = startRead(read, getState, keys === undefined);
   if (Array.isArray(source)) return yield* source;
   const { entries, metadata, now, elapsedMs } = source;
   const { ranges } = read;
-  const scans = ranges.map((range) => {
+  const openScan = (store: EntryStore, range: Range, number: number) =>
+    keys !== undefined && number === 0 ? store.scanKeys(keys) : store.scan(toScanRange(range));
+  const scans = ranges.map((range, number) => {
     const count = range.select === "count" ? quickCount(entries, toScanRange(range), now) : undefined;
-    return count ?? entries.scan(toScanRange(range));
+    return count ?? openScan(entries, range, number);
   });
-  const revisionScans = ranges.map((range) =>
-    range.select === "count" ? undefined : metadata?.scan(toScanRange(range))
+  const revisionScans = ranges.map((range, number) =>
+    range.select === "count" ? undefined : metadata && openScan(metadata, range, number)
   );
   try {
     for (const [number, range] of ranges.entries()) {
@@ -232,6 +276,7 @@ function* joinRevisions(scan: Iterable<EntryView>, metadata: Iterator<EntryView>
 function startRead(
   read: Read,
   getState: () => KeyValueState,
+  mayBeEager: boolean,
 ): Uint8Array[] | {
   entries: EntryStore;
   metadata: EntryStore | undefined;
@@ -242,7 +287,7 @@ function startRead(
   const entries = state.databases.get(read.database)?.entries;
   if (entries === undefined) return emptyResults(read.ranges);
   const metadata = state.histories.get(read.database)?.metadata;
-  return readEagerly(read, state, PAGE_BYTES) ??
+  return (mayBeEager ? readEagerly(read, state, PAGE_BYTES) : undefined) ??
     { entries, metadata, now: getReadTime(entries, state), elapsedMs: state.currentElapsedMs };
 }
 

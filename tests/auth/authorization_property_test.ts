@@ -291,6 +291,14 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
         })
       ),
     })),
+  readMany: (fields) =>
+    query(encodeStoreQuery("readMany", {
+      database: fields.database(),
+      keys: fields.list(() => fields.key()),
+      ranges: fields.list(() => fields.range()),
+    })),
+  readIfSmall: (fields) =>
+    query(encodeStoreQuery("readIfSmall", { database: fields.database(), range: range(fields.range()) })),
   transaction: (fields) => query(encodeStoreQuery("transaction", drawTransaction(fields))),
   queueMessage: (fields) =>
     query(

@@ -39,3 +39,25 @@ for (
     assertEquals(versions, Array(count).fill(isEager ? 1 : 2));
   });
 }
+
+Deno.test("a read of many keys is not affected by writes while its pages are consumed", () => {
+  const machine = new KeyValueMachine();
+  const keys = Array.from({ length: 100 }, (_, n) => `k${n}`);
+  const apply = (index: number, kind: "set" | "delete", names: readonly string[]) => {
+    const command = atomic(
+      names.map((key) => mutation(kind, key, new Uint8Array(kind === "set" ? 5_000 : 0))),
+    );
+    machine.apply(command, { index, timeMs: 0, elapsedMs: 0, digest: hashBytes(command) });
+  };
+  apply(1, "set", keys);
+  const query = { database: "", keys: [...keys, "new", "k0"].map(bytes), ranges: [] };
+  const results = machine.query(encodeStoreQuery("readMany", query))[Symbol.iterator]();
+  const first = results.next().value as Uint8Array;
+  apply(2, "set", ["new", "k0", "k99"]);
+  apply(3, "delete", ["k98"]);
+  const entries = decodeReadResults([first, ...Iterator.from(results)]).flatMap(({ entries }) => entries);
+  assertEquals(
+    entries.map(({ key, version }) => [key, version]),
+    [...keys, "k0"].map((key) => [bytes(key), 1]),
+  );
+});

@@ -6,7 +6,7 @@
  */
 import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import type { CallOptions } from "../../calls/mod.ts";
+import type { CallOptions, StreamedReadOptions } from "../../calls/mod.ts";
 import { type Page, PageQueue } from "../transport/page_queue.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Caller } from "./caller.ts";
@@ -21,7 +21,9 @@ export interface ResponseStream<Item> extends AsyncIterable<Item, void> {
 }
 
 /** The options of a streamed request. `serverIndex` selects which of the configured servers to try first. */
-export type StreamOptions = CallOptions & { readonly serverIndex?: number };
+export type StreamOptions = CallOptions & Pick<StreamedReadOptions, "maxBufferedBytes"> & {
+  readonly serverIndex?: number;
+};
 
 /**
  * Iterates over the decoded pages of one streamed response. The first `next()` sends the request. `return()`
@@ -47,7 +49,8 @@ export class PageStream<Item> implements ResponseStream<Item> {
     this.#request = request;
     this.#options = options;
     this.#decode = decode;
-    this.#queue = new PageQueue(request.type === "SubscribeRequest" ? MAX_BUFFERED_RESPONSES : Infinity);
+    const maxPages = request.type === "SubscribeRequest" ? MAX_BUFFERED_RESPONSES : Infinity;
+    this.#queue = new PageQueue(maxPages, options?.maxBufferedBytes);
   }
 
   [Symbol.asyncIterator](): this {

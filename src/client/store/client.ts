@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  compareBytes,
   DEFAULT_DATABASE,
   DEFAULT_QUEUE,
   formatVersionstamp,
@@ -324,8 +325,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Returns the entry, or undefined, for each key in order. Up to ten keys are read at a single point in
-   * time; more are read in batches of ten.
+   * Returns the entry, or undefined, for each key in order, all read at a single point in time.
+   *
+   * @throws {RequestError} for more than 10,000 keys, or more than 1 MiB of keys
    *
    * @example
    * ```ts ignore
@@ -340,10 +342,18 @@ export class Client implements AsyncDisposable {
       if (!Array.isArray(keys)) {
         throw new RequestError(`keys must be an array, got ${describeKind(keys)}`);
       }
-      const bounds = keys.map((key) => keyBounds(keyBytes(this.databaseName, key)));
+      const database = this.databaseName;
+      // Copy the keys, because the caller may reuse their buffers during the read.
+      const copies = keys.map((key) => new Uint8Array(keyBytes(database, key)));
       const shared = { ...options, ...this.#calls.shareTimeout(options) };
-      const { ranges } = await this.#calls.readMany(this.databaseName, bounds, shared);
-      return ranges.map(({ entries: [entry] }) => entry && new Entry<T>(entry, this.databaseName));
+      const { entries } = await this.#calls.readMany({ database, keys: copies, ranges: [] }, shared);
+      let foundCount = 0;
+      return copies.map((key) => {
+        const entry = entries[foundCount];
+        if (entry === undefined || compareBytes(entry.key, key) !== 0) return undefined;
+        foundCount++;
+        return new Entry<T>(entry, database);
+      });
     });
   }
 

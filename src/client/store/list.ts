@@ -1,5 +1,5 @@
 /**
- * Paginated range iteration.
+ * Iterates over a range: at one point in time, or page by page.
  *
  * @module
  */
@@ -16,6 +16,7 @@ import {
   readPast,
   type Selector,
   selectorBounds,
+  TimeoutError,
 } from "../../calls/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { nameError } from "../operation_names.ts";
@@ -28,16 +29,21 @@ export interface ListOptions extends GetOptions {
   readonly reverse?: boolean | undefined;
   /** Returns entries with empty values. */
   readonly keysOnly?: boolean | undefined;
-  /** Entries per request. Default: 100. */
+  /** Entries per request, with `at` or `consistent: false`. Default: 100. */
   readonly pageSize?: number | undefined;
   /**
-   * Reads the whole range at a single point in time, on a dedicated connection and without failover. By
-   * default, each page is a separate read. A list with `at` is always consistent.
+   * By default the whole range is read at a single point in time, and buffered ahead of your loop. If false,
+   * each page is a separate read, made when the loop gets there, so a key that moves meanwhile may be listed
+   * twice or not at all. A list with `at` is always consistent.
    */
   readonly consistent?: boolean | undefined;
 }
 
 const DEFAULT_PAGE_SIZE = 100;
+/** How far a consistent list reads ahead of its loop. */
+const MAX_BUFFERED_BYTES = 128 * 1024 * 1024;
+/** How often a consistent list is tried, if it keeps being interrupted before the caller has seen any of it. */
+const MAX_ATTEMPTS = 5;
 
 /**
  * The result of `client.list()`. Iterate it with `for await`, or call `toArray()`.
@@ -74,49 +80,78 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
   }
 
   /**
-   * The store version of the first page, or of `at`. A watch from this version misses nothing, but may repeat
-   * changes that later pages already reflect.
+   * The store version at which the list was read. A watch from this version misses nothing. With
+   * `consistent: false` it is that of the oldest page, and the watch may repeat what other pages reflect.
    */
   get version(): string {
     return formatVersionstamp(this.#version === Infinity ? 0 : this.#version);
   }
 
-  /** Yields the entries in order, fetching pages on demand. */
+  /**
+   * Yields the entries in order.
+   *
+   * @throws {TimeoutError} with the reason "interrupted", if the node fails after the first entry of a
+   * consistent list and before it has sent the last
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<Entry<T>, void> {
-    const { reverse = false, keysOnly = false, limit = 0, consistent = false } = this.#options;
-    const range: Range = {
-      ...selectorBounds(this.#database, this.#selector),
-      limit,
-      reverse,
-      select: keysOnly ? "keys" : "entries",
-    };
     const { timeSlice } = this.#calls;
+    let hasYielded = false;
+    for await (const entries of this.#read(() => !hasYielded)) {
+      for (const entry of entries) {
+        this.#throwIfAborted();
+        hasYielded = true;
+        yield new Entry(entry, this.#database);
+        if (timeSlice.isOver) await timeSlice.pause();
+      }
+    }
+  }
+
+  /** Collects all entries in memory. Starts again if the node fails meanwhile. */
+  async toArray(): Promise<Entry<T>[]> {
+    const { timeSlice } = this.#calls;
+    let all: Entry<T>[] = [];
+    const restart = () => (all = [], true);
+    for await (const entries of this.#read(restart)) {
+      this.#throwIfAborted();
+      for (const entry of entries) all.push(new Entry(entry, this.#database));
+      if (timeSlice.isOver) await timeSlice.pause();
+    }
+    return all;
+  }
+
+  #throwIfAborted(): void {
+    const { signal } = this.#options;
+    if (signal?.aborted) throw nameError("list", signal.reason);
+  }
+
+  /** @param restart called if a consistent list is interrupted; returns whether it may start again */
+  async *#read(restart: () => boolean): AsyncGenerator<readonly EntryFields[], void> {
+    const { reverse = false, keysOnly = false, limit = 0, consistent = true } = this.#options;
+    const bounds = selectorBounds(this.#database, this.#selector);
+    const range: Range = { ...bounds, limit, reverse, select: keysOnly ? "keys" : "entries" };
     this.#version = Infinity;
     try {
-      for await (const entries of consistent && !this.#at ? this.#stream(range) : this.#pages(range)) {
-        for (const entry of entries) {
-          this.#options.signal?.throwIfAborted();
-          yield new Entry(entry, this.#database);
-          if (timeSlice.isOver) await timeSlice.pause();
-        }
-      }
+      yield* consistent && !this.#at ? this.#stream(range, restart) : this.#pages(range);
     } catch (error) {
       throw nameError("list", error);
     }
   }
 
-  /** Collects all entries in memory. */
-  async toArray(): Promise<Entry<T>[]> {
-    const entries: Entry<T>[] = [];
-    for await (const entry of this) entries.push(entry);
-    return entries;
-  }
-
-  async *#stream(range: Range): AsyncGenerator<readonly EntryFields[], void> {
-    const read = { database: this.#database, ranges: [range] };
-    for await (const { entries, version } of this.#calls.readStream(read, pickReadOptions(this.#options))) {
-      this.#version = version;
-      yield entries;
+  async *#stream(range: Range, restart: () => boolean): AsyncGenerator<readonly EntryFields[], void> {
+    const options = { ...pickReadOptions(this.#options), maxBufferedBytes: MAX_BUFFERED_BYTES };
+    for (let attempt = 1;; attempt++) {
+      try {
+        for await (const { entries, version } of this.#calls.readRange(this.#database, range, options)) {
+          this.#version = version;
+          yield entries;
+        }
+        return;
+      } catch (error) {
+        if (!(error instanceof TimeoutError) || error.reason !== "interrupted") throw error;
+        if (attempt < MAX_ATTEMPTS && restart()) continue;
+        const advice = "if the loop is slow, pass consistent: false";
+        throw new TimeoutError({ problem: error.detail, advice }, error.reason);
+      }
     }
   }
 

@@ -23,6 +23,7 @@ import {
   type QueryResult,
   type ReadOptions,
   StoreCalls,
+  type StreamedReadOptions,
   type SubmitOptions,
   type SubmitResult,
   type WatchResponse,
@@ -224,7 +225,7 @@ export class RpcCalls extends StoreCalls {
   queryStream<Name extends keyof StoreQueries>(
     name: Name,
     fields: StoreQueries[Name],
-    options?: ReadOptions,
+    options?: StreamedReadOptions,
   ): AsyncGenerator<QueryResult, void> {
     return this.client.queryStream(encodeQuery(name, fields), forStore(options));
   }

@@ -53,6 +53,8 @@ export interface WatchBatch<T = unknown> {
   readonly version: string;
   /** The revision of the changes. Undefined without history, and for initial contents. */
   readonly revision: number | undefined;
+  /** Whether the next batch has the same version. Resume after a version only once you have all of it. */
+  readonly hasMore: boolean;
   /** In order. */
   readonly events: readonly WatchEvent<T>[];
 }
@@ -528,7 +530,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
       const events = rest.filter(({ modRevision }) => revision === undefined || modRevision === revision)
         .map((change) => toWatchEvent<T>(change, this.#source.database, version));
       this.#takenCount += events.length;
-      return { initial, version: formatVersionstamp(version), revision, events };
+      const hasMore = events.length < rest.length;
+      return { initial, version: formatVersionstamp(version), revision, hasMore, events };
     });
   }
 

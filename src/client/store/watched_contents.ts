@@ -6,7 +6,7 @@
  */
 import { NO_METADATA, type StoredEntry, type Watch } from "../../../packraft/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
-import { keyBounds, type WatchChange } from "../../calls/mod.ts";
+import type { WatchChange } from "../../calls/mod.ts";
 
 const EMPTY = new Uint8Array();
 
@@ -19,12 +19,6 @@ export class WatchedContents {
   readonly #calls: RpcCalls;
   /** The delivered version of each existing key. */
   readonly #versions = new Map<string, number>();
-  /**
-   * By key, the versions of entries that were read at a later version than the subscription starts from,
-   * which happens when a read takes several requests. The subscription repeats the changes up to those
-   * versions, so they must be skipped.
-   */
-  readonly #readAhead = new Map<string, number>();
 
   constructor(calls: RpcCalls, resync: boolean) {
     this.#calls = calls;
@@ -36,13 +30,10 @@ export class WatchedContents {
     { database, keys, ranges }: Omit<Watch, "afterVersion">,
     signal: AbortSignal | undefined,
   ): Promise<{ version: number; entries: StoredEntry[] }> {
-    const bounds = [...ranges, ...keys.map(keyBounds)];
-    if (bounds.length === 0) bounds.push({ from: EMPTY, before: EMPTY });
-    const read = await this.#calls.readMany(database, bounds, { signal });
+    if (keys.length + ranges.length === 0) ranges = [{ from: EMPTY, before: EMPTY }];
+    const read = await this.#calls.readMany({ database, keys, ranges }, { signal });
     // Remove duplicates: a key can be in `keys` and also inside a watched range.
-    const unique = new Map(
-      read.ranges.flatMap(({ entries }) => entries).map((entry) => [toId(entry.key), entry]),
-    );
+    const unique = new Map(read.entries.map((entry) => [toId(entry.key), entry]));
     return { version: read.version, entries: [...unique.values()].sort((a, b) => a.version - b.version) };
   }
 
@@ -50,11 +41,9 @@ export class WatchedContents {
   reconcile(entries: readonly StoredEntry[], readVersion: number): WatchChange[] {
     const changes: WatchChange[] = [];
     const missing = new Set(this.#versions.keys());
-    this.#readAhead.clear();
     for (const { key, value, encoding, version, createRevision, modRevision, writeCount } of entries) {
       const id = toId(key);
       missing.delete(id);
-      if (version > readVersion) this.#readAhead.set(id, version);
       if (this.#versions.get(id) === version) continue;
       this.#versions.set(id, version);
       changes.push({ kind: "set", key, value, encoding, version, createRevision, modRevision, writeCount });
@@ -67,14 +56,10 @@ export class WatchedContents {
     return changes;
   }
 
-  /** Records streamed changes, and returns those that the read did not already reflect. */
+  /** Records streamed changes, and returns them without the deletions of keys that were never delivered. */
   record(changes: readonly WatchChange[], version: number): WatchChange[] {
     return changes.filter(({ kind, key }) => {
       const id = toId(key);
-      // Skip a change that the read of the contents already included; `#readAhead` has the versions that it
-      // saw. Do not compare with the key's last delivered version (`#versions`): a command can write a
-      // dead-letter key several times with one version, and all but the first write would be dropped.
-      if (version <= (this.#readAhead.get(id) ?? 0)) return false;
       if (kind !== "set") return this.#versions.delete(id);
       this.#versions.set(id, version);
       return true;

@@ -1,6 +1,6 @@
 /**
- * Buffers the pages of a streamed response. There is no backpressure, which would force the node to retain
- * old data. Subscriptions are endless, so their queue is bounded and overflow fails the subscription.
+ * Buffers the pages of a streamed response. By default there is no backpressure, which would force the
+ * node to retain old data. Subscriptions are endless, so their queue is bounded and overflow fails the subscription.
  *
  * @module
  */
@@ -47,6 +47,9 @@ function mergePages(last: EventPage, page: EventPage): EventPage | undefined {
 
 export class PageQueue {
   readonly #maxPages: number;
+  readonly #maxBytes: number;
+  /** The size of the query results that have not been taken. */
+  #bufferedBytes = 0;
   #pages: Page[] = [];
   /**
    * The pages that the consumer is working through, in reverse order. They no longer count towards
@@ -60,10 +63,16 @@ export class PageQueue {
   cancel: (() => void) | undefined;
   /** Called with the first page. */
   onFirstPage: ((page: Page) => void) | undefined;
+  /** Stops or resumes reading from the connection that feeds this queue. */
+  setPaused: ((isPaused: boolean) => void) | undefined;
 
-  /** @param maxPages the stream fails when more pages than this are buffered */
-  constructor(maxPages = Infinity) {
+  /**
+   * @param maxPages the stream fails when more pages than this are buffered
+   * @param maxBytes reading is paused while more bytes of query results than this are buffered
+   */
+  constructor(maxPages = Infinity, maxBytes = Infinity) {
     this.#maxPages = maxPages;
+    this.#maxBytes = maxBytes;
   }
 
   /** Whether a page has arrived. From then on, the request can no longer be retried. */
@@ -87,6 +96,7 @@ export class PageQueue {
       return this.cancel?.();
     }
     this.#pages.push(page);
+    this.#count(page, 1);
     this.#wake?.();
   }
 
@@ -102,10 +112,19 @@ export class PageQueue {
       [this.#taken, this.#pages] = [this.#pages.reverse(), this.#taken];
     }
     const page = this.#taken.pop();
-    if (page !== undefined) return page;
+    if (page !== undefined) {
+      this.#count(page, -1);
+      return page;
+    }
     if (this.#end === undefined) return "pending";
     if ("error" in this.#end) throw this.#end.error;
     return "ended";
+  }
+
+  #count(page: Page, sign: 1 | -1): void {
+    if (page.type !== "QueryResponse") return;
+    for (const { length } of page.results) this.#bufferedBytes += sign * length;
+    this.setPaused?.(this.#bufferedBytes > this.#maxBytes);
   }
 
   /** Resolves when a page arrives or the stream ends. */

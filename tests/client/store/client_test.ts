@@ -9,9 +9,7 @@ import {
   RequestError,
   RpcClient,
   type Selector,
-  TimeoutError,
 } from "../../../src/client/mod.ts";
-import { PAUSE } from "../../../src/state_machine/mod.ts";
 import { SocketTime } from "../../support/client/fake_time.ts";
 import { StoreCluster } from "../../support/client/store_cluster.ts";
 import { goldenFile } from "../../support/golden.ts";
@@ -113,7 +111,7 @@ storeTest(
   async (client) => {
     let version = "";
     for (const key of ["a", "b", "c", "d"]) ({ version } = await client.put(key, "1"));
-    const list = client.list({}, { pageSize: 2 });
+    const list = client.list({}, { consistent: false, pageSize: 2 });
     const seen: string[] = [];
     for await (const { keyText, text } of list) {
       seen.push(keyText + text);
@@ -373,19 +371,6 @@ storeTest("aborting stops a list even if entries are buffered", async (client) =
   await entries.next();
   controller.abort(new RangeError("enough"));
   await assertRejects(() => entries.next(), RangeError, "enough");
-});
-
-storeTest("a consistent list fails if its connection breaks between pages", async (client, cluster) => {
-  await client.put("a", "x");
-  cluster.intercept = async function* (request) {
-    assert(request.type === "QueryRequest");
-    const results = [...cluster.machine.query(request.query)].filter((result) => result !== PAUSE);
-    yield { type: "QueryResponse", more: true, appliedIndex: 2, isAgeKnown: true, ageMs: 0, results };
-  };
-  const entries = client.list({}, { consistent: true })[Symbol.asyncIterator]();
-  assertEquals((await entries.next()).value?.keyText, "a");
-  cluster.nodes[0]?.breakConnections();
-  assertEquals((await assertRejects(() => entries.next(), TimeoutError)).reason, "interrupted");
 });
 
 storeTest(

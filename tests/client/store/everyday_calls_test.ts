@@ -412,7 +412,7 @@ virtualTest("a call's own timeout bounds its requests together", async (client, 
     () => client.dropDatabase("shop", options),
     () => client.history.enable(options),
     () => client.tryLock("a", options),
-    () => client.getMany(Array(1_001).fill("k"), options),
+    () => client.getMany(Array(10_000).fill("long key"), options),
   ];
   for (const call of calls) {
     const startMs = host.now();
@@ -426,9 +426,12 @@ virtualTest(
   async (client, host, store) => {
     await client.atomic().set("a", 1).set("b", 2).set("c", 3).commit();
     host.responseDelayMs = 200;
-    assertEquals((await client.list({}, { pageSize: 1, timeoutMs: 300 }).toArray()).length, 3);
+    assertEquals(
+      (await client.list({}, { consistent: false, pageSize: 1, timeoutMs: 300 }).toArray()).length,
+      3,
+    );
     const keys: string[] = [];
-    for await (const { keyText } of client.list({}, { pageSize: 1 })) {
+    for await (const { keyText } of client.list({}, { consistent: false, pageSize: 1 })) {
       keys.push(keyText);
       store.isDown = true;
       void store.pass(2_000).then(() => store.isDown = false);

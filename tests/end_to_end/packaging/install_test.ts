@@ -79,7 +79,8 @@ testOnProcesses(
     assertMatch(await run(project, start.replace("--node 1", "client putrnd --timeout 1m")), /^put /);
     Deno.writeTextFileSync(`${project}/app.mjs`, app.replace("9001", `${address.clientPort}`));
     assertEquals(await run(project, "node app.mjs"), "v2\n");
-    const typed = `${app}\n// @ts-expect-error: the types must not degrade to any\nclient.putt();`;
+    // The last line does not compile if the client's type is `any`.
+    const typed = `${app}\nconst isTyped: 0 extends 1 & typeof client ? false : true = true;`;
     Deno.writeTextFileSync(`${project}/typed.mts`, typed.replace(").text)", ")?.text)"));
     await run(project, "npx --no-install tsc --strict --noEmit --target es2022 --module node16 typed.mts");
     await run(project, `node -e ${shellQuoted(TEST_CLUSTER)}`);
@@ -98,6 +99,9 @@ testOnProcesses("deno install -g gives a command that works outside the clone", 
 
   const { address } = cleanup.use(startNode(folder, `${folder}/bin/drafty`, env));
   assertMatch(await run(folder, "bin/drafty client putrnd --timeout 1m", env), /^put /);
-  assertMatch(await (await fetch(`http://127.0.0.1:${address.httpPort}/dashboard/`)).text(), /<html/);
+  const dashboard = await fetch(`http://127.0.0.1:${address.httpPort}/`, {
+    headers: { accept: "text/html" },
+  });
+  assertMatch(await dashboard.text(), /<html/);
   assertMatch(await run(folder, "bin/drafty demo", env), /^ *drafty --node 1$/m);
 });

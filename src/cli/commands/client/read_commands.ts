@@ -4,7 +4,7 @@
  * @module
  */
 import { ETCD_DATABASE } from "../../../../packraft/mod.ts";
-import { Client } from "../../../client/mod.ts";
+import { Client, TimeoutError } from "../../../client/mod.ts";
 import type { ParsedKey } from "../../../formats/mod.ts";
 import { flag, option, toFlag } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
@@ -41,9 +41,8 @@ const get = defineClientCommand({
   takesData: true,
   options: GET_OPTIONS,
   exclusive: [["raw", "out", "printVersion"], ["raw", "printVersion", "json"]],
-  details:
-    `Exits with code 1 if a key does not exist. Up to ten keys are read at one point in time. --json prints
-an entry as the JSON API does, null for a missing key, or an array for several keys.
+  details: `Exits with code 1 if a key does not exist. Several keys (up to 10,000) are read at one point in
+time. --json prints an entry as the JSON API does, null for a missing key, or an array for several keys.
 
 ${TUPLES}`,
   examples: [
@@ -73,12 +72,14 @@ const list = defineClientCommand({
     reverse: flag("list in descending order"),
     keysOnly: flag("print keys only"),
     count: flag("print only the number of keys"),
+    paged: flag(`read ${PAGE_SIZE} keys at a time, each page at its own point in time`),
     ...READ_OPTIONS,
   },
   exclusive: [["count", "keysOnly"], ["count", "reverse"], ["count", "limit"]],
   details:
     `Prints one "key = value" line per key. Unprintable bytes are shown as \\xNN, a newline as \\n and a
-backslash as \\\\. A whole database is read at one point in time, and a range in pages of ${PAGE_SIZE} keys.
+backslash as \\\\. The keys are read at one point in time. Use --paged to feed a slow program with more
+than 128 MiB.
 
 ${TUPLES} A tuple prefix matches the longer tuples that start with it; '[]' matches all.`,
   examples: [
@@ -104,9 +105,15 @@ ${TUPLES} A tuple prefix matches the longer tuples that start with it; '[]' matc
       const count = await store.count(selector, read);
       return { json: { count }, text: `${count}\n` };
     }
-    const paging = { pageSize: PAGE_SIZE, consistent: bounds.length === 0 };
+    const paging = { pageSize: PAGE_SIZE, consistent: !args.paged };
     const entries = store.list(selector, { limit, reverse, keysOnly, ...read, ...paging });
-    const count = await context.printEach(entries, entryFormat(database, keysOnly));
+    const count = await context.printEach(entries, entryFormat(database, keysOnly)).catch((error) => {
+      if (!(error instanceof TimeoutError) || error.reason !== "interrupted") throw error;
+      throw new TimeoutError(
+        { ...error.parts, advice: "if the output is read slowly, use --paged" },
+        error.reason,
+      );
+    });
     return count === 0 && database === "" && !args.stale ? await suggestDatabases(store) : {};
   },
 });

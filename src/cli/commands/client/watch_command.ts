@@ -35,9 +35,9 @@ export default [defineClientCommand({
 once, even across failovers. Existing values are printed only with --initial. Their end is reported on
 standard error, and with --json by a line of the kind "loaded".
 
-To resume, pass a printed version to --after. Events of one transaction share a version, and --limit or
-Ctrl-C can stop between them, so pass the second-to-last version to be sure of missing nothing. Exits with
-code 1 if that history has been compacted.
+To resume, pass the last printed version to --after. Events of one transaction share a version, so --limit
+finishes the transaction that it is in. After Ctrl-C, pass the second-to-last version. Exits with code 1
+if that history has been compacted.
 
 ${TUPLES}`,
   examples: [
@@ -82,13 +82,15 @@ ${TUPLES}`,
     using _muted = context.muteWaitNotices();
     if (after !== undefined) announce(after);
     for await (const batch of watcher.batches()) {
-      limit -= await context.printEach(batch.events, {
+      // The initial contents are ordered by version, so their printing can stop between two versions.
+      const lastVersion = batch.events[limit - 1]?.version;
+      const events = batch.events.filter(({ version }) => version <= (lastVersion ?? version));
+      limit -= await context.printEach(events, {
         json: (event) => changeToJson(database, event),
         text: (event) => `${event.version} ${formatChange(database, event)}`,
         lines: true,
-        limit,
       });
-      if (limit === 0) break;
+      if (limit <= 0 && !batch.hasMore) break;
       if (!batch.initial) continue;
       print({ json: { kind: "loaded", version: batch.version } });
       announce(batch.version);

@@ -1,0 +1,162 @@
+/** `list` and `getMany` read one point in time, and what that costs when it is large or goes wrong. */
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { type ClientRequest, STORE_QUERIES } from "../../../packraft/mod.ts";
+import { type Client, FailedPreconditionError, RequestError, TimeoutError } from "../../../src/client/mod.ts";
+import { createRejection } from "../../../src/service/requests/request_memory.ts";
+import { PAUSE } from "../../../src/state_machine/mod.ts";
+import { type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
+
+/** More keys than a list gets in one response. */
+const MANY = 5_000;
+const keyOf = (n: number) => `k/${String(n).padStart(5, "0")}`;
+
+async function fill(client: Client, count: number): Promise<string[]> {
+  const keys = Array.from({ length: count }, (_, n) => keyOf(n));
+  for (let at = 0; at < count; at += 1_000) {
+    await keys.slice(at, at + 1_000).reduce((write, key) => write.set(key, "v"), client.atomic()).commit();
+  }
+  return keys;
+}
+
+function isQuery(
+  request: ClientRequest,
+  name: keyof typeof STORE_QUERIES,
+): request is ClientRequest & { type: "QueryRequest" } {
+  return request.type === "QueryRequest" && request.query[1] === STORE_QUERIES[name].number;
+}
+
+/** Makes the first `count` streamed reads fall silent after one page, as when the node fails. */
+function interruptReads(store: VirtualStore, count: number): void {
+  store.intercept = (request) => {
+    if (!isQuery(request, "read") || count-- <= 0) return undefined;
+    const results = [...store.machine.query(request.query)].filter((result) => result !== PAUSE).slice(0, 1);
+    return { type: "QueryResponse", more: true, appliedIndex: 2, isAgeKnown: true, ageMs: 0, results };
+  };
+}
+
+/** Makes the store reject the queries that 0.1.0 does not have. */
+function actAsOldNode(store: VirtualStore): void {
+  const rejection = createRejection("badRequest", "invalid query");
+  store.intercept = (request) =>
+    isQuery(request, "readMany") || isQuery(request, "readIfSmall") ? rejection : undefined;
+}
+
+for (const count of [300, MANY]) {
+  virtualTest(
+    `a list of ${count} keys shows a key once, although it moves during the loop`,
+    async (client) => {
+      const keys = await fill(client, count);
+      const seen: string[] = [];
+      for await (const { keyText } of client.list({ prefix: "k/" })) {
+        if (seen.push(keyText) === 1) await client.atomic().delete(keyText).set("k/moved", "v").commit();
+      }
+      assertEquals(seen, keys);
+    },
+  );
+}
+
+virtualTest("a small list costs one request and no new connection", async (client, host, store) => {
+  await fill(client, 2_000);
+  const connect = host.connect.bind(host);
+  let [requestCount, connectionCount] = [0, 0];
+  host.connect = (address) => (connectionCount++, connect(address));
+  store.onRequest = () => requestCount++;
+  assertEquals((await client.list().toArray()).length, 2_000);
+  assertEquals([requestCount, connectionCount], [1, 0]);
+});
+
+virtualTest("leaving the loop of a large list closes its connection", async (client, host, store) => {
+  await fill(client, MANY);
+  interruptReads(store, 1);
+  const connect = host.connect.bind(host);
+  let closeCount = 0;
+  host.connect = async (address) => ({ ...await connect(address), close: () => void closeCount++ });
+  for await (const _ of client.list()) break;
+  assertEquals(closeCount, 1);
+});
+
+virtualTest("a failure after a list has arrived does not affect its slow loop", async (client, _, store) => {
+  await fill(client, MANY);
+  let count = 0;
+  for await (const _ of client.list()) {
+    if (count++ > 0) continue;
+    store.isDown = true;
+    await store.pass(60_000);
+  }
+  assertEquals(count, MANY);
+});
+
+virtualTest("toArray() starts again if the node fails in mid-transfer", async (client, _, store) => {
+  const keys = await fill(client, MANY);
+  interruptReads(store, 2);
+  assertEquals((await client.list().toArray()).map(({ keyText }) => keyText), keys);
+});
+
+virtualTest("a loop that has yielded throws if the node fails in mid-transfer", async (client, _, store) => {
+  await fill(client, MANY);
+  interruptReads(store, 1);
+  const error = await assertRejects(() => Array.fromAsync(client.list()), TimeoutError);
+  assertEquals(error.reason, "interrupted");
+  assertStringIncludes(error.message, "consistent: false");
+});
+
+virtualTest("a stream stops reading while its buffer is full, for any time", async (_, host, store) => {
+  const PAGE_COUNT = 100;
+  store.intercept = async function* () {
+    for (let n = 1; n <= PAGE_COUNT; n++) {
+      const results = [new Uint8Array(100_000)];
+      yield {
+        type: "QueryResponse",
+        more: n < PAGE_COUNT,
+        appliedIndex: 2,
+        isAgeKnown: true,
+        ageMs: 0,
+        results,
+      };
+    }
+  };
+  const connect = host.connect.bind(host);
+  let readBytes = 0;
+  host.connect = async (address) => {
+    const stream = await connect(address);
+    return { ...stream, read: (buffer) => stream.read(buffer).then((n) => (readBytes += n ?? 0, n)) };
+  };
+  const pages = host.rpc.queryStream("all", { maxBufferedBytes: 1_000_000 });
+  await pages.next();
+  await store.pass(60_000);
+  assert(readBytes > 1_000_000 && readBytes < 1_500_000, `read ${readBytes} bytes`);
+  assertEquals((await Array.fromAsync(pages)).length, PAGE_COUNT - 1);
+});
+
+virtualTest("getMany() of 10,000 keys is one read, in the order asked for", async (client, _, store) => {
+  await fill(client, 1_000);
+  const keys = Array.from({ length: 10_000 }, (_, n) => keyOf(n * 7 % 2_000));
+  const reads: number[] = [];
+  store.onRequest = (request) => isQuery(request, "readMany") && reads.push(request.query.length);
+  const entries = await client.getMany(keys);
+  assertEquals(
+    entries.map((entry) => entry?.keyText),
+    keys.map((key) => key < keyOf(1_000) ? key : undefined),
+  );
+  assertEquals(reads.filter((bytes) => bytes > 100).length, 1);
+});
+
+virtualTest("getMany() refuses what it cannot read at once", async (client) => {
+  await assertRejects(() => client.getMany(Array(10_001).fill("k")), RequestError, "10001 keys");
+  await assertRejects(() => client.getMany(Array(1_025).fill("k".repeat(1_024))), RequestError, "1049600 B");
+  assertEquals((await client.getMany(Array(1_024).fill("k".repeat(1_024)))).length, 1_024);
+});
+
+virtualTest(
+  "a node of 0.1.0 serves lists and ten keys, and more need an upgrade",
+  async (client, _, store) => {
+    const keys = await fill(client, 20);
+    actAsOldNode(store);
+    assertEquals((await client.list().toArray()).length, 20);
+    assertEquals((await client.getMany(keys.slice(0, 10))).length, 10);
+    await assertRejects(() => client.getMany(keys), FailedPreconditionError, "upgrade the nodes first");
+    // Such a node would close the connection on a query of this size.
+    store.onRequest = (request) => assert(!isQuery(request, "readMany") || request.query.length <= 65_536);
+    await assertRejects(() => client.getMany(Array(10_000).fill("long key")), FailedPreconditionError);
+  },
+);
