@@ -29,6 +29,7 @@ const MACHINE = 3;
 const QUOTA = 5;
 const MEMBER_QUOTAS = 6;
 const TOKEN_CHECKSUM = 7;
+const REVOKED_COUNT = 8;
 
 /** The time that a leader records in the headers of the first of the entries it appends together. */
 export interface Timestamp {
@@ -163,6 +164,19 @@ export function encodeTokenChecksum(checksum: number): Uint8Array {
 /** Returns the token file checksum from envelope headers, if present. */
 export function decodeTokenChecksum(headers: Uint8Array): number | undefined {
   return readField(headers, TOKEN_CHECKSUM, (reader) => reader.u32());
+}
+
+/** Encodes how many revoked credentials the sender knows of as envelope headers. Undefined for none. */
+export function encodeRevokedCount(count: number): Uint8Array | undefined {
+  if (count === 0) return undefined;
+  const value = new ByteWriter(8);
+  value.varint(count);
+  return Uint8Array.of(REVOKED_COUNT, value.length, ...value.view());
+}
+
+/** How many revoked credentials the sender of an envelope knows of. */
+export function decodeRevokedCount(headers: Uint8Array | undefined): number {
+  return (headers && readField(headers, REVOKED_COUNT, (reader) => reader.varint())) ?? 0;
 }
 
 /** Concatenates encoded headers. Does not copy if only one argument is defined. */

@@ -114,6 +114,10 @@ export const MAX_MUTATIONS = 1_000;
 export const MAX_FAILED_CHECKS = 32;
 /** Maximum number of ranges per read, and of range deletes per transaction. */
 export const MAX_RANGES = 10;
+/** Maximum number of credentials that one command revokes. */
+export const MAX_REVOKED_CREDENTIALS = 1_000;
+/** Maximum size of the text that identifies a revoked token or certificate identity. */
+export const MAX_CREDENTIAL_ID_BYTES = 256;
 /** Maximum number of keys per read of many keys. */
 export const MAX_READ_KEYS = 10_000;
 /** Maximum total size of the keys that a client puts in one read of many keys. */

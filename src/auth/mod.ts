@@ -25,3 +25,4 @@ export {
   ROLES,
 } from "./identity.ts";
 export { formatExpiry, formatTokenTable, parseTokenFile, type ScopeConfig } from "./token_file.ts";
+export { addTombstones, getCredentialId, parseTombstones } from "./tombstones.ts";

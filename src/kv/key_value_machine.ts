@@ -249,6 +249,10 @@ export class KeyValueMachine implements StateMachine {
     return this.#uncheckedState.lastBackupMs;
   }
 
+  get revokedCredentials(): ReadonlySet<string> {
+    return this.#uncheckedState.revokedCredentials;
+  }
+
   get digest(): number {
     return this.#state.digest;
   }

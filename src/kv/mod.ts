@@ -40,3 +40,4 @@ export {
   SPARED_HISTORY_FRACTION,
 } from "./quota.ts";
 export { Heap } from "./expiry/heap.ts";
+export { OPCODE_MARKER } from "./command.ts";

@@ -37,6 +37,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return this.machine.lastBackupMs;
   }
 
+  override get revokedCredentials(): ReadonlySet<string> {
+    return this.machine.revokedCredentials;
+  }
+
   override assessQueues(): QueueHealth {
     return this.machine.assessQueues();
   }

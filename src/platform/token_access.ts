@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { AccessPolicy, type Grant, parseTokenFile, serializeGrant } from "../auth/mod.ts";
+import { AccessPolicy, type Grant, parseTokenFile, parseTombstones, serializeGrant } from "../auth/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import type { Log } from "../runtime/mod.ts";
 import { type ReadFile, readPrivateText, watchFiles } from "./fs/private_files.ts";
@@ -28,16 +28,24 @@ export async function watchAccessPolicy(
 ): Promise<WatchedAccessPolicy> {
   if (path === undefined) return { access: new AccessPolicy(), stop: () => {} };
   const sha256 = await loadSha256();
-  const read = (readFile?: ReadFile) => parseTokenFile(readPrivateText(path, undefined, readFile), path);
-  let grants = markExpired(read());
+  const read = (readFile?: ReadFile) => {
+    const text = readPrivateText(path, undefined, readFile);
+    return { grants: markExpired(parseTokenFile(text, path)), tombstones: parseTombstones(text) };
+  };
+  let { grants, tombstones } = read();
   const access = new AccessPolicy({ grants, sha256 });
+  const update = () => {
+    const due = tombstones.filter(({ fromMs }) => fromMs <= Date.now());
+    access.replace(grants, due.map(({ credentialId }) => credentialId));
+  };
+  update();
   // Poll for expired tokens, because a timer set for the expiry time would not follow adjustments of the wall
-  // clock.
+  // clock. A tombstone that is not due yet has the time at which its token expires.
   const timer = setInterval(() => {
     const before = grants;
     grants = markExpired(before);
     const changed = grants.filter(({ isExpired }, index) => isExpired !== before[index]?.isExpired);
-    if (changed.length > 0) access.replace(grants);
+    if (changed.length > 0) update();
     for (const { name } of changed.filter(({ isExpired }) => isExpired)) {
       log(`audit: a token of ${name} expired`, {
         level: "info",
@@ -50,9 +58,9 @@ export async function watchAccessPolicy(
     [path],
     (readFile) => {
       const before = grants;
-      grants = markExpired(read(readFile));
+      ({ grants, tombstones } = read(readFile));
       access.hasReloadFailed = false;
-      access.replace(grants);
+      update();
       log(`reloaded ${path}: ${grants.length} ${grants.length === 1 ? "token" : "tokens"}`, {
         level: "info",
         fields: {

@@ -257,6 +257,7 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
     ),
   advanceVersion: () => submit(encodeStoreCommand("advanceVersion", { version: 1 })),
   recordBackup: () => submit(encodeStoreCommand("recordBackup", {})),
+  revokeCredentials: () => submit(encodeStoreCommand("revokeCredentials", { credentials: [] })),
   // ownership_test.ts covers the lease fields.
   grantLease: () => submit(encodeStoreCommand("grantLease", { ttlMs: 1 })),
   renewLease: () => submit(encodeStoreCommand("renewLease", { lease: 1 })),
@@ -377,7 +378,7 @@ for (const [name, build] of [...Object.entries(WRITES), ...Object.entries(READS)
         const isAllowed = (scopes: Identity["scopes"]) =>
           new AccessPolicy().authorize({ name: "app", role, scopes }, request, true) === undefined;
         const hasRole = (isRead || role === "write") &&
-          !["advanceVersion", "recordBackup", "leases"].includes(name) &&
+          !["advanceVersion", "recordBackup", "revokeCredentials", "leases"].includes(name) &&
           !fields.needsAdmin;
         assertEquals(isAllowed("everywhere"), hasRole);
         assertEquals(

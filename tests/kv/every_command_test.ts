@@ -31,7 +31,7 @@ Deno.test("a token may send each command for its own keys, and for no others (sr
     ...["db", "etcd"].map((database) => ({ database, prefix: bytes("") })),
   ]);
   const other = isDeniedFor([{ database: "", prefix: bytes("z") }]);
-  assertEquals(namesWhere(own), ["advanceVersion", "recordBackup"]);
+  assertEquals(namesWhere(own), ["advanceVersion", "recordBackup", "revokeCredentials"]);
   // Lease commands name no key. The store checks their owner (tests/auth/ownership_test.ts).
   assertEquals(namesWhere((command) => !other(command)), ["grantLease", "renewLease", "revokeLease"]);
 });

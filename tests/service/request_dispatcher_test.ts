@@ -3,6 +3,7 @@
  * confirmation has started can be stale.
  */
 import { assert, assertEquals } from "@std/assert";
+import { AccessPolicy } from "../../src/auth/mod.ts";
 import { RequestDispatcher } from "../../src/service/requests/mod.ts";
 import { Fixture } from "../support/replica/fixture.ts";
 import { appendRequest } from "../support/replica/options.ts";
@@ -13,7 +14,9 @@ type Options = ConstructorParameters<typeof RequestDispatcher>[0];
 function startBarrier({ replica }: Fixture): () => boolean {
   // Only what a barrier needs.
   const loop = { handle: (_name: string, run: () => void) => run() };
-  const acceptsReads = new RequestDispatcher({ replica, loop } as unknown as Options).readIndex(() => {});
+  const acceptsReads = new RequestDispatcher(
+    { replica, loop, access: new AccessPolicy() } as unknown as Options,
+  ).readIndex(() => {});
   replica.flush();
   return acceptsReads;
 }

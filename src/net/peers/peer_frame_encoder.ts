@@ -10,6 +10,7 @@ import {
   concatHeaders,
   encodeMachineName,
   encodeQuota,
+  encodeRevokedCount,
   type Entry,
   KEY_VALUE_NAME,
   type PeerEnvelope,
@@ -67,8 +68,10 @@ export class PeerFrameEncoder {
     const { clusterId, node, replica, loop, tokens, tracer } = this.#options;
     const { host, peerPort, addressIndex } = this.#advertiser.current;
     const headers = message.type === "AppendEntriesResponse" ? this.#appendResponseHeaders : this.#ownHeaders;
-    const trace = message.type === "AppendEntriesRequest"
+    const extra = message.type === "AppendEntriesRequest"
       ? tracer?.encodeHeaders(message.entries)
+      : message.type === "ProposeRequest"
+      ? encodeRevokedCount(tokens.revokedCount)
       : undefined;
     // Avoid object spread here: it took a third of a follower's CPU time per heartbeat.
     const envelope = {
@@ -83,7 +86,7 @@ export class PeerFrameEncoder {
       host,
       peerPort,
       addressIndex,
-      headers: concatHeaders(concatHeaders(headers, tokens.header), trace),
+      headers: concatHeaders(concatHeaders(headers, tokens.header), extra),
     };
     this.#frame.reset();
     appendPacket(this.#frame, { family: "peer", envelope, message });

@@ -1,6 +1,6 @@
 /**
- * Detects peers whose token files differ from this node's. Token files are not replicated, so a node that
- * missed a copy would otherwise accept a revoked token unnoticed.
+ * Detects peers whose token files differ from this node's. Only removals are replicated, so a node that
+ * missed a copy would otherwise refuse a new token, or keep one's old permissions, unnoticed.
  *
  * @module
  */
@@ -31,6 +31,11 @@ export class TokenComparison {
       this.#encoded = { checksum, header: encodeTokenChecksum(checksum) };
     }
     return this.#encoded.header;
+  }
+
+  /** How many revoked credentials this node's access policy knows of. */
+  get revokedCount(): number {
+    return this.#access?.revoked?.size ?? 0;
   }
 
   record({ from, headers }: PeerEnvelope, nowMs: number): void {

@@ -10,10 +10,11 @@ import type { MessageLogger } from "../../observability/console/mod.ts";
 import type { RaftView } from "../../raft/mod.ts";
 import type { EventLoop, Replica, WatchStream } from "../../replica/mod.ts";
 import { type Principal, readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
-import { Account, type Scheduler } from "../../runtime/mod.ts";
+import { Account, type Platform, type Scheduler } from "../../runtime/mod.ts";
 import { createRejection, estimateRequestBytes, type RequestMemory } from "./request_memory.ts";
 import { type OnOutcome, type WriteLimits, WriteRouter, type WriteRouterHost } from "./write_router.ts";
 import type { NodeMetrics, RequestTiming } from "../../observability/metrics/mod.ts";
+import { Revocations } from "./revocations.ts";
 import type { ClientAudit } from "./client_audit.ts";
 
 /** A node as `src/service` sees it. Callbacks run inside the replica, so they may only schedule work. */
@@ -83,7 +84,8 @@ export interface ServiceRequester {
   readonly respond: (result: ClientResponse | WatchStream) => void;
 }
 
-interface RequestDispatcherOptions extends Pick<WriteRouterHost, "platform" | "send"> {
+interface RequestDispatcherOptions extends Pick<WriteRouterHost, "send"> {
+  readonly platform: WriteRouterHost["platform"] & Pick<Platform, "randomBytes">;
   readonly access: AccessPolicy;
   readonly audit?: ClientAudit;
   readonly replica: Pick<
@@ -103,6 +105,7 @@ export class RequestDispatcher implements ServiceBackend {
   readonly store: ReplicatedState;
   readonly scheduler: Scheduler;
   readonly writeRouter: WriteRouter;
+  readonly revocations: Revocations;
   watchCount = 0;
   onFlush = () => {};
   readonly #options: RequestDispatcherOptions;
@@ -112,8 +115,12 @@ export class RequestDispatcher implements ServiceBackend {
     this.store = options.replica.store;
     this.scheduler = options.scheduler;
     this.#options = options;
-    const { platform, send } = options;
-    this.writeRouter = new WriteRouter({ platform, send, view: () => this.view, propose: this.#propose });
+    const { platform, send, access, loop } = options;
+    const view = () => this.view;
+    const writeRouter = new WriteRouter({ platform, send, view, propose: this.#propose });
+    this.writeRouter = writeRouter;
+    this.revocations = new Revocations({ access, store: this.store, platform, writeRouter, view });
+    access.onChange(() => access.uncommitted.length > 0 && loop.wake("a removed token"));
   }
 
   get isStopped(): boolean {
@@ -130,6 +137,8 @@ export class RequestDispatcher implements ServiceBackend {
 
   endIteration(): void {
     this.#view = undefined;
+    // This comes first, because it aborts the pending writes of revoked identities.
+    this.revocations.sync();
     this.writeRouter.followLeader();
     this.#options.requestMemory.capacity.responses.limitViews(() =>
       readEstimate(this.store.machine, "retainedBytes")
@@ -192,7 +201,7 @@ export class RequestDispatcher implements ServiceBackend {
    * pool. A write from this node's own callers and one that a follower forwarded count against the same
    * share.
    */
-  readonly #propose: WriteRouterHost["propose"] = (principal, write, origin, respond) => {
+  readonly #propose: WriteRouterHost["propose"] = (principal, write, forwarded, respond) => {
     const { requestMemory } = this.#options;
     const bytes = estimateRequestBytes(write);
     const holder = principal &&
@@ -202,7 +211,8 @@ export class RequestDispatcher implements ServiceBackend {
     // its API accepted it, and stays charged while it is retried, so rejecting an attempt frees nothing. If
     // large local writes together exceeded the share, all their attempts would be rejected until they timed
     // out.
-    const rejection = origin === "forwarded" ? requestMemory.checkOverdraft(memory, bytes) : undefined;
+    const rejection = (forwarded && requestMemory.checkOverdraft(memory, bytes)) ??
+      (principal && this.revocations.checkWrite(forwarded?.revokedCount));
     if (rejection !== undefined) return respond(rejection);
     const account = Account.open(memory, bytes);
     this.#request(principal, write, (response) => {

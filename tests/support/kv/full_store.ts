@@ -52,6 +52,7 @@ export function createFullStore(): Store {
   builder.submit(SAMPLE_COMMANDS.get("atomic enqueue")!);
   for (const lease of [0n, 7n]) builder.run("transaction", putTransaction(ETCD_DATABASE, "pod", lease));
   builder.run("recordBackup", {});
+  builder.run("revokeCredentials", { credentials: ["certificate:shop:0", "certificate:shop:1"] });
   builder.run("advanceVersion", { version: 1_000 });
   return builder.store;
 }

@@ -27,6 +27,7 @@ const FIELDS: StoreCommands = {
   deleteRange: { database: "", from: bytes("k1"), before: bytes("k2") },
   advanceVersion: { version: 1_000 },
   recordBackup: {},
+  revokeCredentials: { credentials: ["certificate:shop:0"] },
   consume: consumeFields(),
   changeMessages: changeFields(),
   setHistory: { database: "db", enabled: true, retention: DEFAULT_RETENTION },

@@ -1,6 +1,6 @@
 /** Tests `drafty token` on real files. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { parseTokenFile } from "../../../../src/auth/mod.ts";
+import { getCredentialId, parseTokenFile, parseTombstones } from "../../../../src/auth/mod.ts";
 import { main } from "../../../../src/cli/main.ts";
 import { DEFAULT_CLUSTER_TOML, loadClusterConfig } from "../../../../src/config/mod.ts";
 import { eventually } from "../../../support/waiting.ts";
@@ -246,3 +246,29 @@ tokenTest("--expires applies to the new token and --overlap to the previous ones
   await token("rotate", "shop", "--expires", "never", "--overlap", "5d");
   assertEquals(await daysLeft(), [2, undefined, 5, undefined]);
 });
+
+tokenTest(
+  "what is removed or rotated out leaves a tombstone, and its name can be added again",
+  async (folder, config) => {
+    const token = (...words: string[]) => run("token", ...words, "--config", config);
+    const read = () => Deno.readTextFileSync(`${folder}/tokens.toml`);
+    const listIds = () => parseTokenFile(read(), "tokens.toml").map(getCredentialId);
+    const listRevoked = () =>
+      parseTombstones(read()).filter(({ fromMs }) => fromMs === 0).map((each) => each.credentialId);
+    const seen: string[] = [];
+    for (const kind of [["--certificate"], [], ["--certificate"], ["--certificate"]]) {
+      await token("add", 'a "b"', "--role", "read", ...kind);
+      seen.unshift(...listIds());
+      await token("remove", 'a "b"');
+      assertEquals([listIds(), listRevoked(), new Set(seen).size], [[], seen, seen.length]);
+    }
+
+    await token("add", "shop", "--role", "write");
+    await token("rotate", "shop", "--overlap", "1h");
+    const [previous] = parseTokenFile(read(), "tokens.toml");
+    const [previousId = "", newId] = listIds();
+    assertEquals(parseTombstones(read())[0], { credentialId: previousId, fromMs: previous?.expiresAtMs });
+    await token("rotate", "shop", "--retire");
+    assertEquals([listIds(), listRevoked()], [[newId], [previousId, ...seen]]);
+  },
+);
