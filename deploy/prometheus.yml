@@ -4,7 +4,7 @@
 #
 # If authentication is on, create a token that can read every metric and no data:
 #
-#     (umask 077; drafty token add prometheus --role monitor > drafty.token)
+#     drafty token add prometheus --role monitor > drafty.token
 #
 # Then copy tokens.toml to every node and drafty.token to this host, and set credentials_file.
 scrape_configs:

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { decodeTextFile } from "../text/mod.ts";
 import type { ClusterConfig } from "./cluster_config.ts";
 import { ConfigError } from "./errors.ts";
 import { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.ts";
@@ -175,22 +176,9 @@ function formatReadError(error: Error): string {
 }
 
 function decodeText(bytes: Uint8Array, source: string): string {
-  if (bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf) {
-    throw new ConfigError(source, "starts with a byte order mark; save it as UTF-8 without one", { line: 1 });
-  }
-  const nul = bytes.indexOf(0);
-  if (nul >= 0) {
-    throw new ConfigError(source, "contains a NUL byte; save it as UTF-8 text", {
-      line: lineAt(bytes, nul),
-    });
-  }
   try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    throw new ConfigError(source, "is not valid UTF-8; save it as UTF-8");
+    return decodeTextFile(bytes);
+  } catch (error) {
+    throw new ConfigError(source, (error as Error).message);
   }
-}
-
-function lineAt(bytes: Uint8Array, offset: number): number {
-  return bytes.subarray(0, offset).reduce((lines, byte) => lines + (byte === 0x0a ? 1 : 0), 1);
 }

@@ -43,6 +43,7 @@ export async function spawnNode(
   const exited = process.launch({
     program,
     args: ["run", ...DENO_FLAGS, ...script, directory],
+    env: { DENO_NO_UPDATE_CHECK: "1" },
     hasInput: true,
     onLine: (line, stream) => stream === "stdout" ? respond(line) : log?.(line),
   });

@@ -6,6 +6,7 @@ import {
   loadClusterConfig,
   nodeAddress,
 } from "../../src/config/mod.ts";
+import { encodeEveryWay } from "../support/formats/text_encodings.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/load.golden" with { type: "text" };
 
@@ -74,11 +75,26 @@ Deno.test({
 });
 
 Deno.test({
+  name: name("loadClusterConfig() reads a file in every supported encoding"),
+  ignore: !isAllowed,
+  fn() {
+    for (
+      const [encoding, bytes] of encodeEveryWay(
+        `cluster.id = "shop" # café\n[[nodes]]\nid = 7\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = 2\n`,
+      )
+    ) {
+      withFile(
+        bytes,
+        (path) => assertEquals(loadClusterConfig(path).nodes.map(({ id }) => id), [7], encoding),
+      );
+    }
+  },
+});
+
+Deno.test({
   name: name("loadClusterConfig() rejects binary, wrongly encoded and oversized files"),
   ignore: !isAllowed,
   fn() {
-    const bytes = new TextEncoder().encode(DEFAULT_CLUSTER_TOML);
-    golden("byte-order-mark", loadError(new Uint8Array([0xef, 0xbb, 0xbf, ...bytes])));
     golden("nul-byte", loadError("# a\n#\0"));
     golden("invalid-utf8", loadError(new Uint8Array([0x23, 0xff])));
     golden("too-large", loadError(new Uint8Array(10 * 1024 * 1024).fill(0x23)));

@@ -141,6 +141,11 @@ export class LineEditor implements Disposable {
     this.#readline.prompt(true);
   }
 
+  /** Drops the lines that were typed or pasted ahead. */
+  discardPendingInput(): void {
+    this.#pendingInput = "";
+  }
+
   changePrompt(prompt: string): void {
     this.#readline.setPrompt(prompt);
     if (this.#resolveLine !== undefined) this.print("");

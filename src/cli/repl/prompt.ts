@@ -28,9 +28,11 @@ import { userHistory } from "./prompt_history.ts";
 import { PromptIo } from "./prompt_io.ts";
 import { PromptSession } from "./prompt_session.ts";
 import {
+  findOpenQuote,
   requireClearJson,
   requireClearQuotes,
   requireClosedQuotes,
+  requireNoComment,
   tokenize,
   type Word,
 } from "./tokenizer.ts";
@@ -53,8 +55,8 @@ export default [defineCommand({
   options: CLIENT_OPTIONS,
   details:
     `Without a command, opens a REPL with prompt history and tab completion, or runs one command per line of standard
-input. A failure does not stop a script. The exit code is that of the first error, or 1 if there were only
-negative results such as a missing key.
+input. Only an unclosed quote or invalid text stops a script. The exit code is that of the first error, or 1
+if there were only negative results such as a missing key.
 
 drafty client COMMAND is the same as drafty COMMAND, but also reports redirects. A number before the command
 is short for --node: drafty client 2 status.
@@ -103,6 +105,12 @@ async function runLines(session: PromptSession, io: CliIo, isJson: boolean): Pro
     if (exitCode === undefined) break;
     if (exitCode === EXIT_CODES.failure) hasNegativeResult = true;
     else failure ||= exitCode;
+    // The next lines may be the rest of the quoted value, which must not run as commands.
+    if (exitCode === EXIT_CODES.usage && findOpenQuote(line) !== undefined) {
+      const note = `stopped at line ${count}; for a value of several lines, use put --from FILE`;
+      io.err(isJson ? jsonLine({ note }) : `drafty: ${note}\n`);
+      break;
+    }
   }
   if (count === 0) throw new UsageError("missing command; see drafty help client");
   return failure || (hasNegativeResult ? EXIT_CODES.failure : EXIT_CODES.success);
@@ -134,9 +142,12 @@ async function runInteractive(
     const line = await editor.read(PROMPT);
     if (line === undefined) editor.print("\n");
     else history.add(line);
-    if (line === undefined || await runLine(line, session, { ...io, prompt: ask }, isJson) === undefined) {
-      return EXIT_CODES.success;
-    }
+    const exitCode = line === undefined
+      ? undefined
+      : await runLine(line, session, { ...io, prompt: ask }, isJson);
+    if (exitCode === undefined) return EXIT_CODES.success;
+    // The lines that were pasted with this one may be the rest of its quoted value.
+    if (exitCode === EXIT_CODES.usage && findOpenQuote(line!) !== undefined) editor.discardPendingInput();
   }
 }
 
@@ -151,7 +162,7 @@ async function runLine(
   if (/^\s*(#|$)/.test(line)) return EXIT_CODES.success;
   let promptIo = new PromptIo(io, isJson);
   try {
-    const typed = parseLine(line);
+    const typed = parseLine(line, io.terminal !== undefined);
     const words = typed.map(({ text }) => text);
     if (EXIT_COMMANDS.includes(words[0]?.toLowerCase() ?? "") && words.length === 1) return undefined;
     if (!isJson && hasOption("--json", words)) promptIo = new PromptIo(io, true);
@@ -173,14 +184,15 @@ async function runLine(
   }
 }
 
-function parseLine(line: string): Word[] {
-  if (line.includes("\ufffd")) {
+function parseLine(line: string, isTyped: boolean): Word[] {
+  // A terminal's invalid bytes arrive as U+FFFD, whereas a script's have already been rejected.
+  if (isTyped && line.includes("\ufffd")) {
     throw new UsageError(
       "the line is not valid UTF-8; pass binary data with --from FILE or --escaped",
     );
   }
   const words = tokenize(line);
-  requireClosedQuotes(words);
+  requireClosedQuotes(line, words);
   // Accept commands pasted from the documentation, such as "drafty client put k v".
   while (words[0]?.text === "drafty" || words[0]?.text === "client") words.shift();
   return words;
@@ -210,6 +222,7 @@ function keepTypedValue(invocation: Invocation, line: string, typed: readonly Wo
     throw new UsageError("an option is inside the value; move it to the end, or quote the value");
   }
   requireClearQuotes(line, typed.toSpliced(first, parts.length));
+  requireNoComment(line, typed.slice(first, first + parts.length));
   const value = line.slice(typed[first]!.start, typed[first + parts.length - 1]!.end);
   return { ...invocation, words: [key, value] };
 }

@@ -24,18 +24,39 @@ export interface Word {
 /** The words of a complete line. Throws a {@linkcode UsageError} if its quotes are unclear. */
 export function splitWords(line: string): string[] {
   const words = tokenize(line);
-  requireClosedQuotes(words);
+  requireClosedQuotes(line, words);
   requireClearQuotes(line, words);
   return words.map(({ text }) => text);
 }
 
-export function requireClosedQuotes(words: readonly Word[]): void {
-  const quote = words.at(-1)?.openQuote;
+/** Returns the quote that is open at the end of a line, if any. That includes a string in JSON. */
+export function findOpenQuote(line: string, words: readonly Word[] = tokenize(line)): string | undefined {
+  // Skip a complete tuple, because a key may precede a value such as 5" nail.
+  const json = words.find(({ start, end }) => /^(?!\[.*\]$)[[{]+"/.test(line.slice(start, end)));
+  const quotes = json && line.slice(json.start).replaceAll(/\\./g, "").match(/"/g);
+  return words.at(-1)?.openQuote ?? (quotes && quotes.length % 2 === 1 ? '"' : undefined);
+}
+
+export function requireClosedQuotes(line: string, words: readonly Word[]): void {
+  const quote = findOpenQuote(line, words);
   if (quote !== undefined) {
     throw new UsageError(
       `unterminated quote; add a closing ${quote}, or put a value that contains quotes inside the other kind`,
     );
   }
+}
+
+/**
+ * Throws if several words, which would be joined into a value, seem to end in a comment. The first word may
+ * be `#news`, and the last one a colour or a number, such as `#ff0000` or `#42`.
+ */
+export function requireNoComment(line: string, words: readonly Word[]): void {
+  const isValue = (text: string, i: number) =>
+    i === 0 ? text !== "#" : i === words.length - 1 && /^#(\d+|[\da-f]{3}|[\da-f]{6,8})$/i.test(text);
+  if (words.every(({ text, start }, i) => line[start] !== "#" || isValue(text, i))) return;
+  throw new UsageError(
+    "# would be stored as part of the value; put a comment on a line of its own, or quote the whole value",
+  );
 }
 
 /** Rejects a word whose meaning would change if its quotes were just removed. */

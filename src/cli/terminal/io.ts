@@ -4,6 +4,8 @@
  * @module
  */
 import type { ClientPlatform } from "../../client/mod.ts";
+import { IS_WINDOWS } from "../../platform/operating_system.ts";
+import { decodeTextFile, TextFileDecoder } from "../../text/mod.ts";
 import { CommandError } from "../errors.ts";
 import { escapeForTerminal } from "../formats/render.ts";
 import { atomicWriteBytes, outputChunks } from "./output_chunks.ts";
@@ -32,8 +34,10 @@ export interface CliIo {
   stream(): AsyncIterable<Uint8Array>;
   /** Undefined unless both standard input and standard output are terminals. */
   readonly terminal: Terminal | undefined;
-  /** Writes a file. */
-  save(path: string, bytes: Uint8Array): void;
+  /** Writes a file. A new one gets `mode`, by default private to its owner. */
+  save(path: string, bytes: Uint8Array, mode?: number): void;
+  /** If standard output is a regular file, makes it private to its owner. Returns false if that fails. */
+  protectOutput?(): boolean;
   /** Whether standard output is a terminal that shows colours. */
   readonly useColour: boolean;
   /** The terminal's width; undefined if standard output is not a terminal. */
@@ -62,6 +66,8 @@ export class IoError extends CommandError {
 
 /** Retry delay after EAGAIN. */
 const RETRY_DELAY_MS = 2;
+
+const PRIVATE_MODE = 0o600;
 
 const TYPING_HINT = "reading from standard input; press Ctrl-D on an empty line to finish\n";
 
@@ -130,9 +136,12 @@ export function processIo(): CliIo {
       const isInteractive = Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
       return isInteractive ? processTerminal((text) => this.out(text)) : undefined;
     },
-    save(path, bytes) {
+    protectOutput,
+    save(path, bytes, mode = PRIVATE_MODE) {
       try {
-        Deno.writeFileSync(path, bytes);
+        // Deno.writeFileSync would apply the mode to an existing file too, even to /dev/null.
+        using file = Deno.openSync(path, { write: true, create: true, truncate: true, mode });
+        writeAllSync(file, bytes);
       } catch (error) {
         throw new IoError(`cannot write ${path}`, error, "check that the directory exists and is writable");
       }
@@ -144,6 +153,19 @@ export function processIo(): CliIo {
       return Deno.stdout.isTerminal() ? consoleColumns() || undefined : undefined;
     },
   };
+}
+
+function protectOutput(): boolean {
+  if (IS_WINDOWS) return true; // its files have no modes
+  // Deno.stdout has neither stat nor chmod.
+  const { fchmodSync, fstatSync } = process.getBuiltinModule("node:fs");
+  try {
+    const info = fstatSync(1);
+    if (info.isFile() && (info.mode & 0o077) !== 0) fchmodSync(1, PRIVATE_MODE);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 function outputError(error: unknown): Error {
@@ -191,6 +213,18 @@ export function writeAllSync(stream: { writeSync(bytes: Uint8Array): number }, b
   }
 }
 
+/**
+ * Reads a token, key, certificate or configuration from a file or a pipe.
+ *
+ * @throws {Error} if it is unreadable, too large or not text. The message lacks the path.
+ */
+export function readSmallTextFile(path: string): string {
+  using file = Deno.openSync(path);
+  const bytes = readUpToSync(file, MAX_SMALL_FILE_BYTES + 1);
+  if (bytes.length > MAX_SMALL_FILE_BYTES) throw new Error(`file exceeds ${MAX_SMALL_FILE_BYTES} B`);
+  return decodeTextFile(bytes);
+}
+
 function readUpToSync(
   stream: { readSync(buffer: Uint8Array): number | null },
   maxBytes: number,
@@ -210,18 +244,21 @@ function readUpToSync(
  * after the line stays in the stream.
  */
 function readLineSync(stream: { readSync(buffer: Uint8Array): number | null }): string | undefined {
-  const [bytes, byte]: [number[], Uint8Array] = [[], new Uint8Array(1)];
-  while (bytes.length < MAX_LINE_BYTES) {
-    const count = whenReady(() => stream.readSync(byte));
-    if (count === null && bytes.length === 0) return undefined;
-    if (count === null || byte[0] === NEWLINE) break;
-    bytes.push(...byte);
+  const [decoder, byte] = [new TextFileDecoder(), new Uint8Array(1)];
+  let line = "";
+  for (let length = 0; length < MAX_LINE_BYTES; length++) {
+    const hasEnded = whenReady(() => stream.readSync(byte)) === null;
+    if (hasEnded && length === 0) return undefined;
+    line += [...decoder.decode(hasEnded ? undefined : byte)].join("");
+    if (hasEnded || byte[0] === NEWLINE) break;
   }
-  return new TextDecoder().decode(Uint8Array.from(bytes)).trim();
+  return line.trim();
 }
 
 const MAX_LINE_BYTES = 4_096;
 const NEWLINE = 0x0a;
+/** A larger file means that the path is wrong. */
+const MAX_SMALL_FILE_BYTES = 1024 * 1024;
 
 /**
  * Calls `run`, and retries for as long as it fails with EAGAIN. The standard streams are shared with the

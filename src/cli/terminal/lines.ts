@@ -1,59 +1,42 @@
 /**
- * Splits a stream of bytes into lines.
+ * Reads a stream of bytes as text or as lines.
  *
  * @module
  */
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
+import { TextFileDecoder } from "../../text/mod.ts";
 import { UsageError } from "../errors.ts";
 
 /**
- * The default limit on a line's length, in characters. It fits the longest command: a key and a value in
- * which every character is escaped, and some options.
+ * The limit on a line's length, in characters. It fits the longest command: a key and a value in which every
+ * character is escaped, and some options.
  */
 const MAX_LINE_LENGTH = 4 * (MAX_KEY_BYTES + MAX_VALUE_BYTES) + 4_096;
-const NEWLINE = 0x0a;
 
-export interface LineOptions {
-  readonly maxLength?: number;
-  /** Reject invalid UTF-8 instead of replacing it with U+FFFD. */
-  readonly isStrict?: boolean;
+/**
+ * Yields the text of a stream, in pieces.
+ *
+ * @throws {TextEncodingError}
+ */
+export async function* readText(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
+  const decoder = new TextFileDecoder();
+  for await (const chunk of chunks) yield* decoder.decode(chunk);
+  yield* decoder.decode();
 }
 
 /** Yields each line as soon as it is complete, without its terminator. */
-export async function* readLines(
-  chunks: AsyncIterable<Uint8Array>,
-  { maxLength = MAX_LINE_LENGTH, isStrict = false }: LineOptions = {},
-): AsyncGenerator<string, void> {
-  const decoder = new TextDecoder("utf-8", { fatal: isStrict });
+export async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
   let partial = "";
-  let line = 1;
-  const decode = (bytes?: Uint8Array) => {
-    try {
-      return decoder.decode(bytes, { stream: bytes !== undefined });
-    } catch {
+  for await (const text of readText(chunks)) {
+    const [first = "", ...others] = text.split("\n");
+    const lines = [partial + first, ...others];
+    partial = lines.pop()!;
+    yield* lines;
+    if (partial.length > MAX_LINE_LENGTH) {
       throw new UsageError(
-        `line ${line} is not valid UTF-8; if the input is compressed, decompress it first`,
-      );
-    }
-  };
-  for await (const chunk of chunks) {
-    let from = 0;
-    for (let end = chunk.indexOf(NEWLINE); end >= 0; end = chunk.indexOf(NEWLINE, from)) {
-      // Decode the newline too. If the line ends in an incomplete UTF-8 sequence, the decoder then fails now
-      // instead of on the next line, and the error has the right line number.
-      const text = partial + decode(chunk.subarray(from, end + 1));
-      yield text.slice(0, text.endsWith("\r\n") ? -2 : -1);
-      partial = "";
-      from = end + 1;
-      line++;
-    }
-    partial += decode(chunk.subarray(from));
-    if (partial.length > maxLength) {
-      throw new UsageError(
-        `line exceeds the limit of ${maxLength} characters; pass large values with --from FILE`,
+        `line exceeds the limit of ${MAX_LINE_LENGTH} characters; pass large values with --from FILE`,
       );
     }
   }
-  partial += decode();
   if (partial !== "") yield partial;
 }

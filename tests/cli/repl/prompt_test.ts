@@ -256,6 +256,15 @@ if (isAllowed) {
   addEventListener("unload", () => Deno.env.delete("DRAFTY_PROMPT_HISTORY"));
 }
 
+promptTest("the lines that are pasted after an unclosed quote do not run", async (server, cluster) => {
+  const { terminal, exited } = await prompt(server);
+  terminal.type('put note "first\rput colour red\r');
+  await terminal.until("unterminated quote");
+  await terminal.until("drafty> ");
+  terminal.type("\x04");
+  assertEquals([await exited, cluster.entries.get("colour")], [0, "green"]);
+});
+
 promptTest("the REPL stays open after a result, an error or a missing key", async (server, cluster) => {
   const { terminal, exited } = await prompt(server);
   for (

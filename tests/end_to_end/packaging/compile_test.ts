@@ -13,6 +13,8 @@ import { readCompiledProgram } from "./compiled_program.ts";
 const ROOT = new URL("../../../", import.meta.url);
 /** Any ELF file. */
 const STAND_IN = "/bin/true";
+/** The console exporter keeps the building Deno from sending anything. */
+const TRACING = { OTEL_DENO: "true", OTEL_EXPORTER_OTLP_PROTOCOL: "console" };
 /** Matches the bundler's comment before a test-only module. */
 const TEST_CODE =
   /^\/\/ ((tests|tools|bench)\/|\S*\/(axe-core|fast-check|parse-prometheus-text-format|playwright-core)\/|\S*deno-std\/[^/]+\/(assert|expect|testing)\/)\S+$/gm;
@@ -22,7 +24,10 @@ testOnProcesses(
   async () => {
     const folder = await Deno.makeTempDir({ prefix: "drafty-compile-" });
     try {
-      await deno(["task", "build", `${folder}/drafty`, Deno.build.target], { DENORT_BIN: STAND_IN });
+      await deno(["task", "build", `${folder}/drafty`, Deno.build.target], {
+        DENORT_BIN: STAND_IN,
+        ...TRACING,
+      });
       const binary = await Deno.readFile(`${folder}/drafty`);
       const { metadata, files } = readCompiledProgram(binary);
       assertEquals([...files.keys()].filter((name) => !name.endsWith(".js")), []);
@@ -40,11 +45,12 @@ testOnProcesses(
       );
       assertEquals(metadata.entrypoint_key, "drafty.js");
       assertEquals(metadata.code_cache_key, null);
+      assertEquals(metadata.otel_config.tracing_enabled, false);
       const granted = Object.entries(metadata.permissions).filter(([name, value]) =>
         value !== null && name !== "allow_import"
       );
       assertEquals(Object.fromEntries(granted), {
-        allow_env: [...VARIABLES, "DENO_V8_FLAGS"],
+        allow_env: [...VARIABLES, "DENO_V8_FLAGS", "OTEL_DENO"],
         allow_net: [],
         allow_read: [],
         allow_run: [],
@@ -67,6 +73,7 @@ testOnProcesses("the build falls back to a script if the compiled program is not
     assertStringIncludes(output, "smoke test failed");
     assertEquals((await Deno.readTextFile(`${folder}/drafty`)).slice(0, 2), "#!");
     await assertLauncherFailures(folder);
+    await assertNoUpdateCheck(folder);
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
@@ -97,6 +104,17 @@ async function assertLauncherFailures(folder: string): Promise<void> {
     assertEquals(code, 70, message);
     assertMatch(message, /^drafty: .*(has been deleted|needs Deno 2)/m);
   }
+}
+
+/** Runs the launcher with a stand-in for Deno that prints the variable. */
+async function assertNoUpdateCheck(folder: string): Promise<void> {
+  await Deno.writeTextFile(`${folder}/stand-in`, "#!/bin/sh\nprintenv DENO_NO_UPDATE_CHECK\n", {
+    mode: 0o755,
+  });
+  const script =
+    `sed "2s|_deno='[^']*'|_deno=./stand-in|" drafty > moved; unset DENO_NO_UPDATE_CHECK; sh moved serve`;
+  const { stdout } = await new Deno.Command("sh", { args: ["-c", script], cwd: folder }).output();
+  assertEquals(new TextDecoder().decode(stdout), "1\n");
 }
 
 /** The text of a chunk, and of those that it imports statically. */

@@ -14,6 +14,7 @@ export interface Metadata {
   readonly permissions: Readonly<Record<string, unknown>>;
   readonly code_cache_key: number | null;
   readonly entrypoint_key: string;
+  readonly otel_config: { readonly tracing_enabled: boolean };
   readonly v8_flags: readonly string[];
   readonly unstable_config: { readonly features: readonly string[] };
 }

@@ -45,7 +45,10 @@ export function parseOutputPath(word = "-"): string {
  * directly to pipes and devices, because a rename would replace them.
  */
 export async function openOutput(requestedPath: string, { io, confirm }: Output): Promise<FileOutput> {
-  if (requestedPath === "-") return { write: (data) => io.out(data), finish() {}, [Symbol.dispose]() {} };
+  if (requestedPath === "-") {
+    io.protectOutput?.();
+    return { write: (data) => io.out(data), finish() {}, [Symbol.dispose]() {} };
+  }
   const path = await Deno.realPath(requestedPath).catch(() => requestedPath);
   const { isFile, size } = await Deno.lstat(path).catch(() => ({ isFile: true, size: 0 }));
   if (isFile && size > 0) {

@@ -9,6 +9,7 @@ import { environmentVariable } from "../../environment.ts";
 import { CommandError } from "../../errors.ts";
 import type { ClientArguments } from "../../options.ts";
 import { loadConfig } from "../../settings.ts";
+import { readSmallTextFile } from "../../terminal/io.ts";
 import { createFileProvider, hasToken } from "./credentials.ts";
 
 /**
@@ -93,9 +94,9 @@ function createPlatform({ ca, cert, key }: Paths, cluster: string, optional = fa
 function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): string {
   let text: string;
   try {
-    text = Deno.readTextFileSync(path);
+    text = readSmallTextFile(path);
   } catch (error) {
-    const reason = error instanceof Deno.errors.NotFound ? "no such file" : String(error);
+    const reason = error instanceof Deno.errors.NotFound ? "no such file" : (error as Error).message;
     throw badFile(`cannot read ${path}: ${reason}`);
   }
   if (new RegExp(`-----BEGIN [A-Z ]*${kind}-----`).test(text)) return text;

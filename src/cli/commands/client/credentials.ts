@@ -9,7 +9,7 @@ import { TOKEN_PREFIX } from "../../../config/secrets.ts";
 import { environmentVariable } from "../../environment.ts";
 import { UsageError } from "../../errors.ts";
 import type { ClientArguments } from "../../options.ts";
-import { IoError } from "../../terminal/io.ts";
+import { IoError, readSmallTextFile } from "../../terminal/io.ts";
 
 /** A client's authentication and transport options. `platform` carries the TLS settings. */
 export type Credentials = Pick<ClientOptions, "token" | "platform" | "insecure">;
@@ -63,7 +63,7 @@ function readTokenFile(path: string): string {
   requireNoToken(path, "a file path; specify the token file, or set DRAFTY_TOKEN");
   let text: string;
   try {
-    text = Deno.readTextFileSync(path).trim();
+    text = readSmallTextFile(path).trim();
   } catch (error) {
     throw new IoError(`cannot read token file ${path}`, error, "check the path and its permissions");
   }

@@ -55,7 +55,7 @@ async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<num
     await requireNoOtherSite(folder, site);
     // Ignore a failure here: `io.save` below then fails and reports it.
     await Deno.mkdir(folder, { recursive: true }).catch(() => {});
-    for (const [name, text] of site) io.save(`${folder}/${name}`, new TextEncoder().encode(text));
+    for (const [name, text] of site) io.save(`${folder}/${name}`, new TextEncoder().encode(text), 0o666);
     io.out(`Wrote ${site.size} files to ${folder}. Serve them over HTTP and open index.html${fragment}\n`);
     return 0;
   }
