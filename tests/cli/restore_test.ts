@@ -82,20 +82,22 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("an import that cannot advance versions restores the keys and warns", async () => {
+testOnLoopback("an import that cannot advance versions is refused, unless a flag accepts that", async () => {
   await using node = await startCluster();
   const backup = createBackup(formatVersionstamp(5));
-  for (
-    const [file, role] of [[backup, "write"], [createBackup("001ffffffffffff00000"), "admin"], [
-      LINE,
-      "admin",
-    ]]
-  ) {
-    const { keys, warning } = JSON.parse((await node.cli(["import", "--json"], file, role)).out);
+  for (const [file, role] of [[backup, "write"], [createBackup("001ffffffffffff00000"), "admin"]]) {
+    const before = await node.calls.version();
+    assertEquals([(await node.cli(["import"], file, role)).exitCode, await node.calls.version()], [
+      2,
+      before,
+    ]);
+    const accept = ["import", "--allow-version-reuse"];
+    const { keys, warning } = JSON.parse((await node.cli([...accept, "--json"], file, role)).out);
     assertEquals([keys, typeof warning], [1, "string"], file);
-    assertMatch((await node.cli(["import"], file, role)).err, /^warning: /m);
+    assertMatch((await node.cli(accept, file, role)).err, /^warning: /m);
     assertLess(await node.calls.version(), 1_000);
   }
+  assertEquals((await node.cli(["import"], LINE, "write")).err, "");
   // Once an admin has advanced them, a writer has nothing to be warned about.
   for (const role of ["admin", "write"]) {
     assertEquals(JSON.parse((await node.cli(["import", "--json"], backup, role)).out).warning, undefined);

@@ -9,6 +9,7 @@ import {
   HISTORY_PAGE,
   type HistoryEntry,
   type KeyRange,
+  QUEUE_DATABASE,
   type Read,
   READ_RESULT,
 } from "../../../../packraft/mod.ts";
@@ -21,7 +22,8 @@ import {
   toPastRead,
 } from "../../../calls/mod.ts";
 import { CompactedError, type PointInTime, RejectedError } from "../../../client/mod.ts";
-import { durationToMs } from "../../../formats/mod.ts";
+import { encodeTupleKey, tuplePrefixRange } from "../../../encodings/mod.ts";
+import { durationToMs, timestampToMs } from "../../../formats/mod.ts";
 import { Store } from "../../../kv/mod.ts";
 import { PAUSE } from "../../../state_machine/mod.ts";
 import type { ClientContext } from "../../command.ts";
@@ -34,7 +36,7 @@ import { openDatabase } from "../client/connection.ts";
 import { readBackup } from "../data_dir/backup_reader.ts";
 import { withEtcdSnapshot } from "../data_dir/etcd_snapshot_file.ts";
 
-export type Scope = KeyRange & { readonly database: string };
+export type Scope = KeyRange & { readonly database: string; readonly isWholeDatabase?: boolean };
 export type EarlierEntry = Pick<
   HistoryEntry,
   "key" | "value" | "encoding" | "version" | "expiresAtMs" | "leased"
@@ -60,6 +62,8 @@ export interface EarlierState {
    * same value then counts as unchanged.
    */
   readonly hasOnlyValues?: boolean;
+  /** The keys that the database's queues had, if the source is a backup and the scope a whole database. */
+  readonly queueKeys?: readonly Uint8Array[];
 }
 
 const WHOLE_RANGE = { limit: 0, reverse: false, select: "entries" } as const;
@@ -69,14 +73,17 @@ export function toRead({ database, from, before }: Scope): Read {
   return { database, ranges: [{ from, before, ...WHOLE_RANGE }] };
 }
 
+/** A read of the keys of a database's queues. */
+export function toQueueRead(database: string): Read {
+  const range = { ...tuplePrefixRange(encodeTupleKey([database])), ...WHOLE_RANGE, select: "keys" } as const;
+  return { database: QUEUE_DATABASE, ranges: [range] };
+}
+
 export function parseTarget(text: string, nowMs: number): PointInTime | Date {
   if (/^[0-9a-f]{16}0000$/.test(text)) return text;
   if (/^[1-9]\d{0,14}$/.test(text)) return { revision: Number(text) };
-  // Require a time zone: a time could be meant as UTC, like those in logs, or as local time.
-  const date = /^(\d{4}-\d\d-\d\d)[T ][\d:.]+(Z|[+-]\d\d:\d\d)$/.exec(text)?.[1];
-  // Reject impossible dates. `Date` would turn February 30 into a day in March.
-  const isTime = date && new Date(date).toJSON()?.startsWith(date);
-  const timeMs = isTime ? Date.parse(text) : Math.round(nowMs - durationToMs(text));
+  const ageMs = durationToMs(text);
+  const timeMs = Number.isNaN(ageMs) ? timestampToMs(text) : Math.round(nowMs - ageMs);
   if (timeMs <= nowMs) return new Date(Math.max(0, timeMs));
   throw new UsageError(
     timeMs > nowMs
@@ -206,18 +213,19 @@ function readFromEtcdSnapshot(
 
 function readFromBackup({ io }: ClientContext, scope: Scope, path: string): Omit<EarlierState, "option"> {
   const { cluster, machine, writtenMs } = loadBackup(path, io);
-  const entries: EarlierEntry[] = [];
-  for (const page of machine.query(encodeQuery("read", toRead(scope)))) {
-    if (page === PAUSE) continue;
-    for (const entry of decodeResult(READ_RESULT, page).entries) {
+  const read = (query: Read) =>
+    Array.from(
+      machine.query(encodeQuery("read", query)),
+      (page) => page === PAUSE ? [] : decodeResult(READ_RESULT, page).entries,
+    ).flat();
+  return {
+    entries: read(toRead(scope)).map((entry) => {
       const expiresAtMs = entry.ttlMs > 0
         ? Math.min(writtenMs + entry.ttlMs, Number.MAX_SAFE_INTEGER)
         : entry.expiresAtMs;
-      entries.push({ ...entry, expiresAtMs, leased: entry.lease !== 0 });
-    }
-  }
-  return {
-    entries,
+      return { ...entry, expiresAtMs, leased: entry.lease !== 0 };
+    }),
+    queueKeys: scope.isWholeDatabase ? read(toQueueRead(scope.database)).map(({ key }) => key) : [],
     description: printable(`${path} (cluster "${cluster}" at ${formatTime(writtenMs)})`),
   };
 }

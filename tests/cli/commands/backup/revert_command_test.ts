@@ -314,3 +314,18 @@ slowTest(
     assertMatch((await cluster.run("restore shop.stale shop.data")).out, /restored 1 key/);
   },
 );
+
+testOnLoopback("a revert of a dropped database lists its jobs, and does not report success", async () => {
+  await using cluster = new Cluster(1);
+  await using client = await cluster.open();
+  const shop = client.database("shop");
+  await shop.put(["order"], "paid");
+  await shop.queue("shipping").enqueue(7);
+  await client.database("shop2").queue("shipping").enqueue(8);
+  await cluster.json("backup shop.backup");
+  const revert = "revert --all --db shop --from shop.backup --yes";
+  assertEquals((await cluster.json(revert)).jobs, []);
+  await cluster.json("db drop shop --yes");
+  golden("dropped-jobs", (await cluster.transcript(revert)).replace(/\b[\da-f]{20}\b/, "ID"));
+  assertEquals([await shop.count(), (await shop.queue("shipping").stats()).ready], [1, 0]);
+});
