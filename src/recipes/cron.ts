@@ -1,6 +1,6 @@
 /**
  * Cron jobs: every instance of an application runs the same schedule, and each run is enqueued only once.
- * It needs the npm package `croner`.
+ * It needs the npm package `croner`, 11.1 or later.
  *
  * **Unstable**; see `docs/reference/stability.md`.
  *
@@ -30,7 +30,8 @@ export type { Schedule };
  *
  * Resolves when `signal` is aborted, the client is closed or the pattern's last run has been handled.
  *
- * @throws {Error} if the schedule is invalid, or its pattern has no future run at the start
+ * @throws {Error} if the schedule is invalid, its pattern has no future run at the start, or `croner` is
+ * too old
  */
 export function runCron(client: Client, schedule: Schedule): Promise<void> {
   return runSchedule(client, schedule, SYSTEM_CLOCK);

@@ -1,33 +1,39 @@
 /**
- * The loop behind `runCron()`. A key holds the time of the last run. When the next run is due, every process
- * tries one transaction: a compare-and-swap of that key, together with the enqueue of the job. Only the first
- * process succeeds.
+ * The loop behind `runCron()`. When the next run is due, every process tries one transaction: a
+ * compare-and-swap of the schedule's progress, together with the enqueue of the job. Only the first process
+ * succeeds.
  *
  * @module
  */
 import { Cron } from "croner";
 import type { Client } from "../client/public.ts";
 import type { Clock } from "./clock.ts";
+import { CronProgress, type Missed, parsePattern } from "./cron_progress.ts";
 import { checkOptionNames } from "./options.ts";
 
 /** The options of `runCron()`. */
 export interface Schedule {
-  /**
-   * Identifies the schedule, and names the queue that gets a `{ dueAt }` job for each run. Patterns that run
-   * side by side need a name each, or a restart can silently skip the missed runs of one.
-   */
+  /** Identifies the schedule, and names the queue that gets a `{ dueAt }` job for each run. */
   name: string;
   /** The cron expression, such as "30 3 * * *". If it has six fields, the first gives the seconds. */
   pattern: string;
   /** Such as "Europe/Berlin" or "UTC". */
   timeZone: string;
-  /** How late a run may be enqueued, as after a restart or an outage: up to a week. Default: a minute. */
+  /**
+   * How late a run may be enqueued after a restart or an outage, up to a week. Every missed run within that
+   * time is enqueued. Without it, only the latest is, however late.
+   */
   graceMs?: number;
   /** Abort it to stop scheduling in this process. */
   signal?: AbortSignal;
   /** Receives failed attempts and missed runs. Default: `console.error`. */
   onError?: (error: Error) => void;
 }
+
+/** How far another host's clock may be ahead, unless `graceMs` is set. */
+const MAX_SKEW_MS = 60_000;
+/** The longest sleep, attempt, or pause after a failure. */
+const MAX_WAIT_MS = 10_000;
 
 /** For each signal, the controllers of the running schedules that it stops. */
 const controllersBySignal = new WeakMap<AbortSignal, Set<AbortController>>();
@@ -72,49 +78,48 @@ async function enqueueRuns(
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
-  const { name, pattern, timeZone, graceMs = 60_000, onError = console.error } = schedule;
+  const { name, pattern, timeZone, graceMs, onError = console.error } = schedule;
+  // Older versions misplace runs when the clocks change. croner exports no version, but 11.1 added this.
+  if (!("describe" in Cron.prototype)) {
+    throw new Error("runCron() needs croner 11.1 or later; run npm install croner@11");
+  }
   if (!name || !timeZone) throw new Error('a schedule needs a name and a timeZone, such as "UTC"');
-  if (!(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {
+  if (graceMs !== undefined && !(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {
     throw new Error(`cron ${name}: graceMs must be an integer from 1 to 604800000 (a week), got ${graceMs}`);
   }
-  // With this rule, each time in a list such as "0 2,14 * * *" runs once when the clocks change.
-  const cron = new Cron(pattern, { timezone: timeZone, fixedTimeRule: "no-wildcard" });
+  const cron = parsePattern(timeZone, pattern);
   if (cron.nextRun() === null) throw new Error(`cron ${name}: "${pattern}" matches no future time`);
-  const sinceKey = `cron/${name}/since/${timeZone} ${pattern}`; // when this pattern was first deployed
-  const lastKey = `cron/${name}/last`; // runs up to this time have been enqueued or reported
   const startedAt = new Date(clock.now()).toISOString();
+  const findRunBefore = (timeMs: number) => cron.previousRuns(1, new Date(timeMs))[0];
 
   /** Waits for the next run, and enqueues or reports it. Returns false if there is none. */
   async function handleNextRun() {
-    const [since, last] = await client.getMany([sinceKey, lastKey], { signal });
-    if (since === undefined) {
-      await client.atomic().check(sinceKey, null).set(sinceKey, startedAt).commit({ signal });
-      return true;
-    }
-    const after = new Date(last !== undefined && last.text > since.text ? last.text : since.text);
-    if (after.getTime() > clock.now() + graceMs) {
+    const progress = await CronProgress.load(client, schedule, startedAt, signal);
+    const after = new Date(progress.upTo);
+    if (after.getTime() > clock.now() + (graceMs ?? MAX_SKEW_MS)) {
       throw new Error(`its keys have the future time ${after.toISOString()}; check the hosts' clocks`);
     }
-    const due = findNextRun(cron, after);
-    if (due === null) return false;
-    // Sleep at most 10 s at a time: a timer cannot wait for a month, and does not notice when the clock is
-    // set.
-    while (clock.now() < due.getTime() && !signal.aborted) {
-      await clock.sleep(Math.min(due.getTime() - clock.now(), 10_000), signal);
+    const next = cron.nextRun(after);
+    if (next === null) return false;
+    // Sleep in steps: a timer cannot wait for a month, and does not notice when the clock is set.
+    while (clock.now() < next.getTime() && !signal.aborted) {
+      await clock.sleep(Math.min(next.getTime() - clock.now(), MAX_WAIT_MS), signal);
     }
     signal.throwIfAborted();
-    const dueAt = due.toISOString();
-    const cutoff = new Date(clock.now() - graceMs);
-    // This check makes the commit fail if another process has already handled this run.
-    const transaction = client.atomic().check(lastKey, last?.version ?? null);
-    if (due > cutoff) {
-      // Stop trying when the run is `graceMs` late. Limit one attempt to 10 s, so that an outage is reported
-      // while it lasts.
-      const timeoutMs = Math.min(due.getTime() - cutoff.getTime(), 10_000);
-      await transaction.set(lastKey, dueAt).enqueue(name, { dueAt }).commit({ timeoutMs, signal });
-    } else if ((await transaction.set(lastKey, cutoff.toISOString()).commit({ signal })).ok) {
-      onError(new Error(`cron ${name}: missed the runs from ${dueAt} to ${cutoff.toISOString()}`));
-    }
+    const nowMs = clock.now();
+    // The runs before this time are too late.
+    const cutoffMs = graceMs === undefined
+      ? (findRunBefore(nowMs + 1) ?? next).getTime()
+      : nowMs - graceMs + 1;
+    const lastMissed = next.getTime() < cutoffMs ? findRunBefore(cutoffMs) ?? next : undefined;
+    const missed: Missed | undefined = lastMissed && [next.toISOString(), lastMissed.toISOString()];
+    const following = lastMissed ? cron.nextRun(lastMissed) : next;
+    const due = following !== null && following.getTime() <= nowMs ? following : undefined;
+    // Stop trying when the run is `graceMs` late. Limit one attempt, so that an outage is reported while it
+    // lasts.
+    const timeoutMs = Math.min((due?.getTime() ?? Infinity) + (graceMs ?? Infinity) - nowMs, MAX_WAIT_MS);
+    const { ok } = await progress.advance(missed, due?.toISOString()).commit({ timeoutMs, signal });
+    if (ok && missed) onError(new Error(`cron ${name}: missed the runs from ${missed[0]} to ${missed[1]}`));
     return true;
   }
 
@@ -124,24 +129,7 @@ async function enqueueRuns(
     } catch (cause) {
       if (signal.aborted) return;
       onError(new Error(`cron ${name}: could not schedule the next run`, { cause }));
-      await clock.sleep(Math.min(graceMs / 10, 10_000), signal);
+      await clock.sleep(Math.min((graceMs ?? MAX_SKEW_MS) / 10, MAX_WAIT_MS), signal);
     }
   }
-}
-
-/**
- * Returns the first run that is later than `after`, or null if there is none.
- *
- * When the clocks go back, an hour repeats. Asked during the second pass, croner 10 returns a time of the
- * first, which has already been handled. So ask again from the last second of each following minute.
- */
-function findNextRun(cron: Cron, after: Date): Date | null {
-  let due = cron.nextRun(after);
-  const from = new Date(after);
-  from.setUTCSeconds(59, 0);
-  while (due !== null && due <= after) {
-    due = cron.nextRun(from);
-    from.setUTCMinutes(from.getUTCMinutes() + 1);
-  }
-  return due;
 }

@@ -11,12 +11,12 @@ import { VirtualHost, virtualTest } from "../../support/client/virtual_store.ts"
 const HOUR_MS = 3_600_000;
 
 /** Starts a schedule with a run every 10 s. The host's clock starts at the Unix epoch. */
-function startSchedule(host: VirtualHost, graceMs: number) {
+function startSchedule(host: VirtualHost, graceMs?: number, pattern = "*/10 * * * * *") {
   const controller = new AbortController();
   const errors: Error[] = [];
   const running = runSchedule(host.client, {
     name: "report",
-    pattern: "*/10 * * * * *",
+    pattern,
     timeZone: "UTC",
     graceMs,
     signal: controller.signal,
@@ -165,21 +165,78 @@ virtualTest("the nights on which the clocks change have the runs that the guide 
   }
 });
 
+virtualTest("a start in the repeated hour enqueues no past run", async (_, host) => {
+  assertEquals(await listRuns(host, "30 * * * *", "2031-10-26T01:05:00Z"), "01:30 02:30 03:30 04:30");
+});
+
 virtualTest(
-  "a start in the repeated hour does not enqueue the past runs that croner 10 returns",
-  async (_, host) => {
-    const { nextRun } = Cron.prototype;
-    Cron.prototype.nextRun = function (after) {
-      const due = nextRun.call(this, after);
-      return due?.toISOString().startsWith("2031-10-26T01") ? new Date(due.getTime() - HOUR_MS) : due;
-    };
-    try {
-      assertEquals(await listRuns(host, "30 * * * *", "2031-10-26T01:05:00Z"), "02:30 03:30 04:30");
-    } finally {
-      Cron.prototype.nextRun = nextRun;
-    }
+  "by default, the latest missed run is enqueued, and the others are reported",
+  async (_, host, store) => {
+    const pattern = "0 */2 * * * *";
+    const first = startSchedule(host, undefined, pattern);
+    await store.pass(1_000);
+    await first.stop();
+    await store.pass(450_000);
+    const schedules = [startSchedule(host, undefined, pattern), startSchedule(host, undefined, pattern)];
+    await store.pass(1_000);
+    for (const { stop } of schedules) assertEquals(await stop(), [360]);
+    assertMatch(
+      schedules.flatMap(({ errors }) => errors).join(),
+      /^[^,]*from \S+T00:02:00\S+ to \S+T00:04:00\S+$/,
+    );
   },
 );
+
+virtualTest("patterns under one name keep their runs, and share a common time", async (_, host, store) => {
+  /** Runs each pattern briefly, one after the other. */
+  const deploy = async (...patterns: string[]) => {
+    let runs: number[] = [];
+    for (const pattern of patterns) {
+      const { stop } = startSchedule(host, undefined, pattern);
+      await store.pass(100);
+      runs = await stop();
+    }
+    return runs;
+  };
+  const patterns = ["10,30 * * * * *", "10 * * * * *", "5 * * * * *", "5,30 * * * * *"];
+  await deploy(...patterns);
+  await store.pass(40_000);
+  // The first pattern misses second 10, which the second one then enqueues.
+  assertEquals(await deploy(...patterns), [30, 10, 5]);
+});
+
+virtualTest("a process of 0.1.0 and a current one enqueue each run once", async (client, host, store) => {
+  const time = (seconds: number) => new Date(seconds * 1_000).toISOString();
+  /** The transaction of 0.1.0, for a process that read the key `last` just before. */
+  const enqueueAsOld = async (seconds: number) => {
+    const last = await client.get("cron/report/last");
+    if (last !== undefined && last.text >= time(seconds)) return;
+    await client.atomic().check("cron/report/last", last?.version ?? null).set(
+      "cron/report/last",
+      time(seconds),
+    )
+      .enqueue("report", { dueAt: time(seconds) }).commit();
+  };
+  await client.put("cron/report/since/UTC */10 * * * * *", time(0));
+  await enqueueAsOld(10);
+  const { stop, errors } = startSchedule(host);
+  await store.pass(25_000);
+  await enqueueAsOld(20); // too late
+  await enqueueAsOld(30); // its clock is ahead
+  await store.pass(20_000);
+  assertEquals([await stop(), errors], [[10, 20, 30, 40], []]);
+});
+
+virtualTest("runCron refuses a croner before 11.1", async (client) => {
+  const describe = Object.getOwnPropertyDescriptor(Cron.prototype, "describe")!;
+  Reflect.deleteProperty(Cron.prototype, "describe");
+  try {
+    const schedule = { name: "a", pattern: "* * * * *", timeZone: "UTC", signal: AbortSignal.abort() };
+    await assertRejects(() => runCron(client, schedule), Error, "needs croner 11.1");
+  } finally {
+    Object.defineProperty(Cron.prototype, "describe", describe);
+  }
+});
 
 virtualTest("runCron rejects a misspelled option", async (_, host) => {
   const schedule = {

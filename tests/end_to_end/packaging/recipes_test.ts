@@ -107,8 +107,8 @@ testOnProcesses(
     for (const jobs of Object.values(runs)) {
       assertEquals(new Set(jobs.values()).size, jobs.size);
     }
-    // For each schedule, its last run and its two patterns.
-    assertEquals(await client.count({ prefix: "cron/" }), 6);
+    // For each schedule, its last run, its progress and its two patterns.
+    assertEquals(await client.count({ prefix: "cron/" }), 8);
   },
 );
 
@@ -140,7 +140,7 @@ testOnProcesses("a cron schedule catches up within its grace period, unless it i
   const countSkews = () => errors.filter((error) => error.includes("check the hosts' clocks")).length;
   await deploy(2 * HOUR_MS, async () => countSkews() === 1 && (await listRuns("known")).length >= 2);
   // A longer grace period repeats nothing.
-  await deploy(48 * HOUR_MS, async () => countSkews() === 2 && await client.count({ prefix: "cron/" }) === 7);
+  await deploy(48 * HOUR_MS, async () => countSkews() === 2 && await client.count({ prefix: "cron/" }) === 8);
   assertEquals(await Promise.all(["known", "new", "changed"].map(listRuns)), [
     [hoursAgo(1), hoursAgo(0)],
     [],
