@@ -23,6 +23,7 @@ export type ClientErrorCode =
   | "badRequest"
   | "protocolError"
   | "rejected"
+  | "keyExpired"
   | "lockBusy"
   | "leaseLost"
   | "claimLost"
@@ -315,6 +316,19 @@ export class RejectedError extends ClientError {
   override readonly fault = "caller";
 }
 
+/**
+ * A key with a TTL, deadline or lease expired or was deleted during `update()`. Nothing was written, since
+ * the key would have come back without an expiry.
+ */
+export class KeyExpiredError extends ClientError {
+  /** The class name. */
+  override readonly name = "KeyExpiredError";
+  /** A stable, machine-readable code. */
+  override readonly code = "keyExpired";
+  /** Who is responsible for the error. */
+  override readonly fault = "caller";
+}
+
 /** The lock was not acquired within `timeoutMs`. */
 export class LockBusyError extends ClientError {
   /** The class name. */
@@ -425,6 +439,7 @@ shareAcrossCopies({
   CompactedError,
   FailedPreconditionError,
   ForbiddenError,
+  KeyExpiredError,
   LeaseLostError,
   LockBusyError,
   NoLeaderError,

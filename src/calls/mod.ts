@@ -29,6 +29,7 @@ export {
   FailedPreconditionError,
   ForbiddenError,
   formatCause,
+  KeyExpiredError,
   LeaseLostError,
   LockBusyError,
   type MessageParts,

@@ -71,7 +71,7 @@ import { EntryList, type ListOptions } from "./list.ts";
 import { type Lock, type LockHolder, type LockOptions, Locks } from "./lock.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../encodings/mod.ts";
 import { Queue } from "./queue.ts";
-import { applyChange } from "./update.ts";
+import { applyChange, checkLifetime } from "./update.ts";
 import { WatchedContents } from "./watched_contents.ts";
 import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
 import { iterateAs, nameError, runAs, runSyncAs } from "../operation_names.ts";
@@ -480,8 +480,7 @@ export class Client implements AsyncDisposable {
    * calls `change` again, so that function should have no side effects. Resolves to the new value and
    * version, in the form that `get()` uses.
    *
-   * Unlike `put()`, it keeps the key's TTL, deadline or lease, unless you pass a new one. A key that has
-   * expired is created again, and then has no expiry unless you pass one.
+   * Unlike `put()`, it keeps the key's TTL, deadline or lease, unless you pass a new one.
    *
    * `change` receives the parsed JSON, or in a database the JavaScript value, or undefined if the key does
    * not exist. Pass the value's type as `T`, which is not checked at runtime; without it, the value is `any`,
@@ -489,6 +488,7 @@ export class Client implements AsyncDisposable {
    *
    * @throws {RequestError} with reason "notJson" if the value is of another kind, or if writing it back would
    * change it, as when it contains a 64-bit integer. Nothing is written.
+   * @throws {KeyExpiredError} if a key with an expiry or lease is gone before the write, and you pass neither
    * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long. An
    * attempt that has started by then is completed, and its read and its write each get `timeoutMs`.
    *
@@ -522,8 +522,11 @@ export class Client implements AsyncDisposable {
       this.#calls.fences.check(options);
       const { platform } = this.#calls;
       const deadlineMs = platform.now() + (options.timeoutMs ?? Infinity);
+      let expiring: Entry | undefined;
       for (let conflicts = 0;; conflicts++) {
         const entry = await this.#get<T>(key, pickCallOptions(options));
+        checkLifetime(expiring, entry, options);
+        if ((entry?.ttlMs ?? entry?.expiresAt ?? entry?.leaseId) !== undefined) expiring = entry;
         const value = await applyChange(this.databaseName, entry, change, options);
         const expected = entry?.version ?? null;
         const result = await commitUpdate(this.#calls, this.databaseName, key, expected, value, options);

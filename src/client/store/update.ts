@@ -14,7 +14,9 @@ import {
   type EncodedValue,
   encodeText,
   type Entry,
+  type ExpiryOptions,
   isBytes,
+  KeyExpiredError,
   RequestError,
 } from "../../calls/mod.ts";
 import { decodeV8String, describeChangedNumber, formatV8AsJson } from "../../encodings/mod.ts";
@@ -22,6 +24,25 @@ import { decodeV8String, describeChangedNumber, formatV8AsJson } from "../../enc
 const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const USE_TEXT = "pass { text: true } to update it as text";
 const USE_PUT = "use get(), and put() with ifVersion";
+
+/**
+ * Throws if `update()` would create a key without an expiry in place of one that had one.
+ *
+ * @param expiring the entry with an expiry that an earlier attempt has read, if any
+ */
+export function checkLifetime(
+  expiring: Entry | undefined,
+  current: Entry | undefined,
+  options: ExpiryOptions,
+): void {
+  if (expiring === undefined || current !== undefined) return;
+  if ((options.ttlMs ?? options.expiresAt ?? options.lease) !== undefined) return;
+  throw new KeyExpiredError({
+    problem: `${JSON.stringify(expiring.keyText)} expired or was deleted during the update`,
+    denial: "nothingWritten",
+    advice: "to create it again, pass ttlMs, expiresAt or lease",
+  });
+}
 
 /**
  * Computes the value that `update()` writes.

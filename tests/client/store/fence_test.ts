@@ -1,7 +1,8 @@
 /** Fenced writes, and the expiry that `update()` keeps. */
-import { assert, assertEquals, assertRejects, assertStrictEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStrictEquals, assertThrows } from "@std/assert";
 import {
   type Client,
+  KeyExpiredError,
   LeaseLostError,
   type Lock,
   RejectedError,
@@ -210,8 +211,25 @@ virtualTest("update() keeps a key's expiry, unless it is given a new one", async
   const [ttl, deadline, leased] = await client.getMany(["ttl", "deadline", "leased"]);
   assertEquals([ttl, deadline?.text, deadline?.expiresAt, leased], [undefined, "2", expiresAt, undefined]);
 
-  // The key expires while the function runs, so the function runs again and creates the key.
-  await client.update("deadline", (n) => n + 1, { ttlMs: 1_000 });
-  assertEquals((await client.update("deadline", addSlowly)).text, "1");
-  assertStrictEquals((await client.get("deadline"))?.ttlMs, undefined);
+  // The key expires while the function runs, so only a call with an expiry may create it again.
+  const expiries = [{ ttlMs: 1_000 }, { expiresAt }, { lease: await client.lease() }];
+  for (const expiry of expiries) {
+    await client.put("session", 1, expiry);
+    const logOut = async (n = 0) => (await client.delete("session"), n + 1);
+    await assertRejects(
+      () => client.update("session", "ttlMs" in expiry ? addSlowly : logOut),
+      KeyExpiredError,
+    );
+    assertStrictEquals(await client.get("session"), undefined);
+  }
+  await client.put("counter", 1, { ttlMs: 1_000 });
+  assertEquals((await client.update("counter", addSlowly, { ttlMs: 1_000 })).text, "1");
+});
+
+virtualTest("json() refuses to round a 64-bit id", async (client) => {
+  await client.put("user", '{"id":1234567890123456789}');
+  const entry = (await client.get("user"))!;
+  assertThrows(() => entry.json(), RequestError, "would round");
+  await client.put("user", { id: 2 ** 60 });
+  assertEquals((await client.get("user"))?.json(), { id: 2 ** 60 });
 });

@@ -491,3 +491,15 @@ browserTest("a failed job is found with its error, retried and purged in the das
   await confirm(page, "Purge");
   await waitForText(page, "Queue shop/mail", "No delayed messages");
 });
+
+browserTest("a plain Save never takes a key off its lease", async (browser) => {
+  await using cluster = await ApiCluster.start();
+  await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+  await client.put("worker", "alive", { lease: await client.lease({ ttlMs: 600_000 }) });
+  const page = await openDashboard(browser, cluster);
+  await signIn(page, "admin-token");
+  for (const link of ["Keys", "worker"]) await follow(page, link);
+  await press(page, "Edit");
+  const save = page.getByRole("dialog").getByRole("button", { name: "Save" });
+  assertEquals(await save.innerText(), "Save without lease");
+});

@@ -187,6 +187,8 @@ export function Editor({ app, route, entry, loadedMs }) {
     ? (json.warning ? "Overwrite anyway" : "Overwrite")
     : json.warning
     ? "Save anyway"
+    : current?.lease
+    ? "Save without lease"
     : "Save";
   const title = entry ? `Edit ${formatKey(entry.key)}` : "New key";
   return h(
