@@ -46,7 +46,7 @@ export const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>
     "snapshot": "take a Raft snapshot on a node and compact its log",
   },
   "Locks and queues": {
-    "lock": "run a program while holding a distributed lock",
+    "lock, elect": "run a program while holding a distributed lock",
     "locks, lease": "list or watch lock holders; list and revoke leases",
     "queue": "enqueue, inspect, retry and delete jobs",
   },

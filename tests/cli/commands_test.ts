@@ -55,7 +55,7 @@ const LINES =
   `history enable; history status; put k v; set k v; putrnd; get k; list k; increment n; touch k --ttl 1h
 watch k --initial --limit 1; history show k; revert n --to 2 --yes; atomic; export DIR/keys; import DIR/keys
 export DIR/keys; backup DIR/keys; delete k; delete --all; history compact 2; history disable; put k v --db d; db list; db drop d
-lock l true; locks; lease list; lease revoke 1; machine submit x; machine query x; status; explain; ping; snapshot
+lock l true; elect l true; export --prefix k DIR/some; locks; lease list; lease revoke 1; machine submit x; machine query x; status; explain; ping; snapshot
 queue enqueue q 1; queue stats; queue list q; queue retry q --all; queue cancel q 000000000000002a0000; queue purge q
 queue get q 000000000000002a0000
 init --hosts a,b --dir DIR/c; config; permissions; token add t --role read; token rotate t; token rotate t; token list

@@ -13,8 +13,13 @@ const SLEEP = "/bin/sleep 120";
 const NO_TOOLS = { PATH: "/nonexistent" };
 
 /** Runs a shell script under a new lock. */
-function startWrapper(cwd: string, script: string, env: Record<string, string> = {}) {
-  const lock = ["client", "lock", crypto.randomUUID(), "--ttl", "120s", "--timeout", "60s"];
+function startWrapper(
+  cwd: string,
+  script: string,
+  env: Record<string, string> = {},
+  command = ["lock", "--ttl", "120s"],
+) {
+  const lock = ["client", ...command, crypto.randomUUID(), "--timeout", "60s"];
   const { program, args } = programCommand([...lock, "--", "/bin/sh", "-c", script]);
   const child = new Deno.Command(program, {
     args: args.toSpliced(1, 0, "--allow-run"),
@@ -104,8 +109,30 @@ Deno.test({
       await wrapper.allExited();
     });
 
-    await t.step("leaves background processes running after a normal exit", async () => {
-      await using wrapper = startWrapper(folder, `${SLEEP} & echo $!; echo ready; exit 3`);
+    await t.step("waits for background processes, and for those that they leave behind", async () => {
+      await using wrapper = startWrapper(folder, "(sleep 0.5; (sleep 0.5; touch done) &) & exit 3");
+      assertEquals((await wrapper.child.status).code, 3);
+      assertEquals(Deno.statSync(`${folder}/done`).isFile, true);
+    });
+
+    await t.step("ends that wait on SIGINT, which background jobs ignore", async () => {
+      await using wrapper = startWrapper(folder, `(sleep 2; echo ready; exec ${SLEEP}) & exit 3`);
+      await wrapper.printed("ready");
+      wrapper.child.kill("SIGINT");
+      await wrapper.allExited();
+    });
+
+    await t.step("as elect, terminates them, and kills those that ignore it", async () => {
+      const polite = `(trap 'echo TERM; exit' TERM; touch armed; ${SLEEP} & wait) &`;
+      const script = `${polite} until [ -e armed ]; do :; done; trap '' TERM; ${SLEEP} & exit 3`;
+      await using wrapper = startWrapper(folder, script, {}, ["elect", "--ttl", "4s"]);
+      await wrapper.allExited();
+      assertEquals([(await wrapper.child.status).code, wrapper.lines], [3, ["TERM"]]);
+    });
+
+    await t.step("leaves them running with --leave-running", async () => {
+      const command = ["lock", "--leave-running"];
+      await using wrapper = startWrapper(folder, `${SLEEP} & echo $!; echo ready; exit 3`, {}, command);
       await wrapper.printed("ready");
       assertEquals((await wrapper.child.status).code, 3);
       const pid = Number(wrapper.lines[0]);

@@ -13,9 +13,9 @@ const { isAllowed, named } = await permitted("net", "read", "env", "run");
 /** Calls `act` once the lock is held and its program has started. */
 function whenProgramRuns(act: () => void): Disposable {
   const { exitCode } = RunningProgram.prototype;
-  RunningProgram.prototype.exitCode = function (onWaiting) {
+  RunningProgram.prototype.exitCode = function (...args) {
     act();
-    return exitCode.call(this, onWaiting);
+    return exitCode.apply(this, args);
   };
   return { [Symbol.dispose]: () => RunningProgram.prototype.exitCode = exitCode };
 }

@@ -1,10 +1,10 @@
 /**
- * `drafty lock` runs a program while holding a lock.
+ * `drafty lock` and `drafty elect` run a program while holding a lock.
  *
  * @module
  */
 import { type Lock, LockBusyError, type LockHolder } from "../../../client/mod.ts";
-import { option } from "../../arguments.ts";
+import { flag, option } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { printable } from "../../formats/render.ts";
@@ -14,7 +14,7 @@ import { duration, HOUR_MS } from "../../values.ts";
 import { openDatabase } from "../client/connection.ts";
 import { ProcessGuard } from "./process_guard.ts";
 import { SHELL } from "./process_tree.ts";
-import { RunningProgram } from "./running_program.ts";
+import { type OrphanPolicy, RunningProgram } from "./running_program.ts";
 import { SignalRelay } from "./signal_relay.ts";
 import { requirePosix } from "../../../platform/operating_system.ts";
 
@@ -37,39 +37,62 @@ const OPTIONS = {
     "lease TTL: how long others wait if this host fails (default: 10s)",
     duration(1, HOUR_MS),
   ),
+  leaveRunning: flag("release the lock when the program exits, even if it has started a daemon"),
   db: DATABASE,
 };
 
-export default [defineClientCommand({
-  name: "lock",
-  summary: "run a program while holding a distributed lock",
+const COMMON = {
   parameters: ["NAME", "COMMAND..."],
-  usage: ["lock NAME [--max-wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
   handlesSignals: true,
   longRunning: true,
   unavailableInRepl: "the program it runs needs the terminal",
-  aliases: ["elect"],
   options: OPTIONS,
-  details: `To elect a leader, run it on several hosts: the next takes over when one exits or fails.
+};
+
+const lock = defineClientCommand({
+  ...COMMON,
+  name: "lock",
+  summary: "run a program while holding a distributed lock",
+  usage: ["lock NAME [--max-wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
+  details: `On Linux, the lock is held until the program and its descendants have exited.
 
 Exits with the program's exit code, 8 if the wait timed out, or 9 if the lock was lost. When the lock is
 lost, the program and its descendants receive SIGTERM, then SIGKILL. If drafty dies, even by SIGKILL, a
-guard process kills them. Other signals are forwarded, and the lock is held until the program exits.
+guard process kills them. Other signals are forwarded.
 
 The program can outlive the lock if drafty is stopped (SIGSTOP), if the guard is killed too, or if it
-daemonizes. To detach from a terminal, use setsid rather than nohup.
+daemonizes and clears its environment. To detach from a terminal, use setsid rather than nohup.
 
 A paused program cannot notice that it has lost the lock. DRAFTY_FENCING_TOKEN therefore holds a fencing
 token, which increases with each holder. The protected resource should reject a token lower than one it
 has seen. For keys in drafty, pass it as the fence of drafty atomic.`,
   examples: ["drafty lock deploy -- ./deploy.sh", "drafty lock nightly --max-wait 0s -- make backup"],
-  run: lock,
-})];
+  run: (context) => runLocked(context, "lock"),
+});
 
-async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
+const elect = defineClientCommand({
+  ...COMMON,
+  name: "elect",
+  summary: "run a program on one host at a time, with failover",
+  usage: ["elect NAME [--max-wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
+  details:
+    `Run it on several hosts: the next takes over when one exits or fails. It works like drafty lock, but
+terminates the descendants that the program leaves behind, with SIGTERM and, after the TTL, SIGKILL.`,
+  examples: ["drafty elect scheduler -- ./scheduler"],
+  run: (context) => runLocked(context, "elect"),
+});
+
+export default [lock, elect];
+
+async function runLocked(context: ClientContext<typeof OPTIONS>, command: "lock" | "elect"): Promise<number> {
   requirePosix("running a program under a lock");
   const { io, words: [name = "", program = "", ...args] } = context;
   const { db, ttl: ttlMs = DEFAULT_TTL_MS, maxWait: timeoutMs = context.args.timeout } = context.args;
+  // An election must fail over, so it cannot wait for a process that never exits.
+  const policy: OrphanPolicy = command === "elect"
+    ? { action: "terminate", killAfterMs: ttlMs }
+    : { action: "wait" };
+  const orphans: OrphanPolicy = context.args.leaveRunning ? { ...policy, action: "leave" } : policy;
   const store = openDatabase(context, db);
   const signals = new SignalRelay();
   try {
@@ -94,7 +117,12 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
     });
     await using cleanup = new AsyncDisposableStack();
     cleanup.defer(() => release(context, held));
-    return await runWhileHeld(context, { held, graceMs: ttlMs * GRACE_FRACTION }, { program, args }, signals);
+    return await runWhileHeld(
+      context,
+      { held, orphans, graceMs: ttlMs * GRACE_FRACTION },
+      { program, args },
+      signals,
+    );
   } catch (error) {
     if (signals.exitCode !== undefined) return signals.exitCode;
     if (error instanceof LockBusyError) {
@@ -136,7 +164,11 @@ function describeHolder({ text }: LockHolder): string {
 
 async function runWhileHeld(
   { io }: ClientContext,
-  { held, graceMs }: { readonly held: Lock; readonly graceMs: number },
+  { held, orphans, graceMs }: {
+    readonly held: Lock;
+    readonly orphans: OrphanPolicy;
+    readonly graceMs: number;
+  },
   { program, args }: CommandLine,
   signals: SignalRelay,
 ): Promise<number> {
@@ -149,7 +181,7 @@ async function runWhileHeld(
         "run drafty lock as the same user as its program\n",
     );
   });
-  signals.forwardTo((signal) => running.forward(signal));
+  signals.forwardTo((signal, isFromTerminal) => running.forward(signal, isFromTerminal));
   let termination: Promise<void> | undefined;
   const terminate = () => {
     io.err(`drafty: ${errorMessage(held.signal.reason)}; terminating ${program}\n`);
@@ -157,8 +189,9 @@ async function runWhileHeld(
   };
   if (held.signal.aborted) terminate();
   else held.signal.addEventListener("abort", terminate);
-  const code = await running.exitCode((pids) =>
-    io.err(`holding the lock until these child processes of ${program} exit: ${pids.join(", ")}\n`)
+  const code = await running.exitCode(
+    orphans,
+    (pids) => io.err(`holding the lock until these child processes of ${program} exit: ${pids.join(", ")}\n`),
   );
   held.signal.removeEventListener("abort", terminate);
   await (termination ?? guard.dismiss());

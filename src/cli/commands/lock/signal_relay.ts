@@ -26,15 +26,14 @@ const EXIT_CODES: Partial<Record<Signal, number>> = {
  */
 const NOTIFICATIONS: readonly Signal[] = ["SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGCONT", "SIGURG"];
 /**
- * Signals that are not forwarded if standard input is a terminal. The terminal sends them to the program too,
- * which should not get them twice.
+ * Signals that a terminal on standard input sends to the program too, which should not get them twice.
  */
 const FROM_TERMINAL: readonly Signal[] = ["SIGINT", "SIGQUIT", "SIGWINCH"];
 
 export class SignalRelay implements Disposable {
   readonly #cancelled = new AbortController();
   readonly #listeners: (readonly [Signal, () => void])[];
-  #forward: ((signal: Signal) => void) | undefined;
+  #forward: ((signal: Signal, isFromTerminal: boolean) => void) | undefined;
   /** The exit code to use if a signal cancelled the wait for the lock; otherwise undefined. */
   exitCode: number | undefined;
 
@@ -49,7 +48,7 @@ export class SignalRelay implements Disposable {
     return this.#cancelled.signal;
   }
 
-  forwardTo(forward: (signal: Signal) => void): void {
+  forwardTo(forward: (signal: Signal, isFromTerminal: boolean) => void): void {
     this.#forward = forward;
   }
 
@@ -62,6 +61,6 @@ export class SignalRelay implements Disposable {
       if (NOTIFICATIONS.includes(signal)) return;
       this.exitCode = EXIT_CODES[signal];
       this.#cancelled.abort();
-    } else if (!FROM_TERMINAL.includes(signal) || !Deno.stdin.isTerminal()) this.#forward(signal);
+    } else this.#forward(signal, FROM_TERMINAL.includes(signal) && Deno.stdin.isTerminal());
   }
 }
