@@ -42,7 +42,7 @@ const get = defineClientCommand({
   options: GET_OPTIONS,
   exclusive: [["raw", "out", "printVersion"], ["raw", "printVersion", "json"]],
   details: `Exits with code 1 if a key does not exist. Several keys (up to 10,000) are read at one point in
-time. --json prints an entry as the JSON API does, null for a missing key, or an array for several keys.
+time. --json prints an entry with its db, null for a missing key, or an array for several keys.
 
 ${TUPLES}`,
   examples: [

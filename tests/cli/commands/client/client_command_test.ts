@@ -118,8 +118,8 @@ const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: strin
   [["set", "k", "v", "w"], 0, "OK\n"],
   [["get", "10"], 0, "ten\n"],
   [["get", "9"], 0, "two\nlines \\ é\n"],
-  [["get", "10", "--json"], 0, `{"key":"10",${FOUND},"value":"ten"}\n`],
-  [["get", "binary", "--json"], 0, `{"key":"binary",${FOUND},"value":{"hex":"ff0041"}}\n`],
+  [["get", "10", "--json"], 0, `{"db":null,"key":"10",${FOUND},"value":"ten"}\n`],
+  [["get", "binary", "--json"], 0, `{"db":null,"key":"binary",${FOUND},"value":{"hex":"ff0041"}}\n`],
   [["get", "none", "--json"], 1, "null\n"],
   [["delete", "k", "--json"], 0, '{"ok":true,"index":13,"version":"000000000000000d0000","found":true}\n'],
   [["data"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
@@ -132,7 +132,7 @@ const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: strin
   [
     ["get", "--escaped", "\\xff\\x00A", "--json"],
     0,
-    `{"key":{"hex":"ff0041"},${FOUND},"value":{"hex":"ff0041"}}\n`,
+    `{"db":null,"key":{"hex":"ff0041"},${FOUND},"value":{"hex":"ff0041"}}\n`,
   ],
   [["ping", "--json"], 0, '{"node":2,"role":"leader","leader":2}\n'],
 ];
@@ -221,7 +221,10 @@ netTest(
         "f",
       );
     golden("saved-to-file", successText(await get("binary")));
-    assertEquals((await get("binary", "--json")).out, `{"key":"binary",${FOUND},"file":"f","bytes":3}\n`);
+    assertEquals(
+      (await get("binary", "--json")).out,
+      `{"db":null,"key":"binary",${FOUND},"file":"f","bytes":3}\n`,
+    );
     assertEquals((await get("none")).exitCode, 1);
     assertEquals(saved, [["f", BINARY], ["f", BINARY]]);
   },
