@@ -218,8 +218,8 @@ export abstract class StoreCalls {
   }
 
   /**
-   * Streams one range at a single point in time. A small range costs one ordinary request, and only a large one
-   * needs `readStream` with its connection.
+   * Streams one range at a single point in time. A small range costs one ordinary request, and only a large
+   * one needs `readStream` with its connection.
    */
   async *readRange(
     database: string,
@@ -270,7 +270,10 @@ function toWholeRange(bounds: Pick<Range, "from" | "before">): Range {
   return { ...bounds, limit: 0, reverse: false, select: "entries" };
 }
 
-/** Whether this is how an older node rejects a query that it does not know. To a scoped token, that is forbidden. */
+/**
+ * Whether this is how an older node rejects a query that it does not know. To a scoped token, that is
+ * forbidden.
+ */
 function mayBeUnknownQuery(error: unknown): boolean {
   return error instanceof ForbiddenError ||
     (error instanceof RequestError && error.message.includes("invalid query"));

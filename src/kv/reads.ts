@@ -75,7 +75,10 @@ export function queryRanges(read: Read, getState: () => KeyValueState): Iterable
   return readEagerly(read, getState(), MAX_SMALL_RESPONSE_BYTES) ?? readLazily(read, getState);
 }
 
-/** Runs a range query unless its result is large, in which case the client streams it on a connection of its own. */
+/**
+ * Runs a range query unless its result is large, in which case the client streams it on a connection of its
+ * own.
+ */
 export function queryIfSmall(
   { database, range }: StoreQueries["readIfSmall"],
   getState: () => KeyValueState,

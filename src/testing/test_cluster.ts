@@ -65,8 +65,9 @@ export interface TestCluster extends AsyncDisposable {
 }
 
 /**
- * Starts a cluster on free loopback ports with temporary data, and resolves once it accepts writes. Beside the
- * client's tarball, install `@drafty/server` too. Deno needs the net, read, write, run and env permissions.
+ * Starts a cluster on free loopback ports with temporary data, and resolves once it accepts writes. Beside
+ * the client's tarball, install `@drafty/server` too. Deno needs the net, read, write, run and env
+ * permissions.
  *
  * @example
  * ```ts

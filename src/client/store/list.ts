@@ -42,7 +42,9 @@ export interface ListOptions extends GetOptions {
 const DEFAULT_PAGE_SIZE = 100;
 /** How far a consistent list reads ahead of its loop. */
 const MAX_BUFFERED_BYTES = 128 * 1024 * 1024;
-/** How often a consistent list is tried, if it keeps being interrupted before the caller has seen any of it. */
+/**
+ * How often a consistent list is tried, if it keeps being interrupted before the caller has seen any of it.
+ */
 const MAX_ATTEMPTS = 5;
 
 /**

@@ -1,6 +1,7 @@
 /**
  * Buffers the pages of a streamed response. By default there is no backpressure, which would force the
- * node to retain old data. Subscriptions are endless, so their queue is bounded and overflow fails the subscription.
+ * node to retain old data. Subscriptions are endless, so their queue is bounded and overflow fails the
+ * subscription.
  *
  * @module
  */

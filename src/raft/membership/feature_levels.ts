@@ -63,8 +63,9 @@ export function levelAt(state: ServerState, node: NodeId): number | undefined {
 }
 
 /**
- * The feature levels with which a new cluster starts: those that all founders advertised as they bootstrapped.
- * Otherwise the cluster's first commands would race with `maybeRaiseLevel`, and could have their old effects.
+ * The feature levels with which a new cluster starts: those that all founders advertised as they
+ * bootstrapped. Otherwise the cluster's first commands would race with `maybeRaiseLevel`, and could have
+ * their old effects.
  */
 export function findFoundingLevels(state: ServerState): Pick<Configuration, "levels"> {
   const { options: { levels = [] }, others, rules } = state;
@@ -82,7 +83,8 @@ export function maybeRaiseLevel(state: ServerState, leader: Leader): void {
   // Each level has a name. Don't raise the level if this build and the log have different names for an
   // existing one: the new entry would list this build's names, and then no build could apply the whole log.
   if (hasConflictingLevels(configuration, levels)) return;
-  // Apply the inherited log first. If this build cannot, the build that wrote it must still be able to open it.
+  // Apply the inherited log first. If this build cannot, the build that wrote it must still be able to open
+  // it.
   if (state.lastApplied < leader.termStartIndex) return;
   if (leader.transfer !== undefined || checkChangeAllowed(state, leader) !== undefined) return;
   const known = configuration.members.map(({ id }) => levelAt(state, id) ?? 0);

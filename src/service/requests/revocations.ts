@@ -49,8 +49,8 @@ export class Revocations {
   }
 
   /**
-   * Updates the access policy from the store, and commits the tombstones. Call it at the end of each flush, so
-   * that a revoked identity's connections close before that flush's responses are written to them.
+   * Updates the access policy from the store, and commits the tombstones. Call it at the end of each flush,
+   * so that a revoked identity's connections close before that flush's responses are written to them.
    */
   sync(): void {
     const { access, platform, writeRouter } = this.#host;

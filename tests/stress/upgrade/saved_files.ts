@@ -1,0 +1,60 @@
+/**
+ * Checks that the working tree restores the last release's backups, and imports its exports.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+import type { Client } from "../../../src/client/public.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
+import type { Build } from "./builds.ts";
+import { verifyWaitingJobs } from "./waiting_jobs.ts";
+import { TIMEOUT_MS } from "./workload.ts";
+
+/** The files of a store at rest, and its keys and values at that time. */
+export interface SavedFiles {
+  readonly backupPath: string;
+  readonly exportPath: string;
+  readonly contents: readonly unknown[];
+}
+
+/** @param run runs a command of the last release against its cluster */
+export async function saveFiles(
+  folder: string,
+  client: Client,
+  run: (...args: string[]) => Promise<string>,
+): Promise<SavedFiles> {
+  await client.put("text", "été");
+  await client.put("bytes", Uint8Array.of(0, 255));
+  await client.put("expiring", "value", { ttlMs: 86_400_000 });
+  await client.database("shop").put(["users", 1], { name: "Ada", born: new Date(0) });
+  const [backupPath, exportPath] = [`${folder}/old.backup`, `${folder}/old.ndjson`];
+  await run("backup", backupPath);
+  Deno.writeTextFileSync(exportPath, await run("export", "--all"));
+  return { backupPath, exportPath, contents: await readContents(client) };
+}
+
+export async function verifySavedFiles(
+  build: Build,
+  { backupPath, exportPath, contents }: SavedFiles,
+): Promise<void> {
+  for (const command of ["restore", "import"]) {
+    await using cluster = new NodeCluster({ nodeCount: 1 });
+    const config = ["--config", `${cluster.directory}/node-1.toml`];
+    if (command === "restore") {
+      await build.run("restore", backupPath, `${cluster.dataDirectory}/1`, ...config);
+    }
+    cluster.node(1).program = build.program;
+    await cluster.startAll();
+    if (command === "import") {
+      await build.run("import", exportPath, ...config, "--timeout", `${TIMEOUT_MS}ms`);
+    }
+    await using client = await build.library.connect({ servers: cluster.servers, timeoutMs: TIMEOUT_MS });
+    assertEquals(await readContents(client), contents, command);
+    if (command === "restore") await verifyWaitingJobs(client, { isClaimHeld: false });
+  }
+}
+
+async function readContents(client: Client): Promise<unknown[]> {
+  const lists = await Promise.all([client, client.database("shop")].map((store) => store.list().toArray()));
+  return lists.flat().map(({ key, value, expiresAt }) => [key, value, expiresAt !== undefined]);
+}

@@ -1,0 +1,178 @@
+/**
+ * Upgrades three nodes from the last release to the working tree, one at a time, while applications of both
+ * versions use them.
+ *
+ * @module
+ */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { setTimeout as delay } from "node:timers/promises";
+import type { Client } from "../../../src/client/public.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
+import { eventually } from "../../support/waiting.ts";
+import { type Build, buildBoth } from "./builds.ts";
+import { assertAvailable, assertQueriesRefused, assertRefused } from "./new_features.ts";
+import { saveFiles, verifySavedFiles } from "./saved_files.ts";
+import { storeWaitingJobs, verifyWaitingJobs } from "./waiting_jobs.ts";
+import { TIMEOUT_MS, Workload } from "./workload.ts";
+
+/** Small enough that nodes take snapshots and drop their logs during the run. */
+const STORAGE = { segmentBytes: 65_536, snapshotAfterBytes: 262_144 };
+const EXIT_NEEDS_NEWER_VERSION = 10;
+
+export interface UpgradeOptions {
+  /** How long the applications run after each step, at least. */
+  readonly stepMs: number;
+  readonly log: (line: string) => void;
+}
+
+/** @throws at the first violation */
+export async function runUpgrade({ stepMs, log }: UpgradeOptions): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const cluster = cleanup.use(new NodeCluster({ storage: STORAGE }));
+  log("building the last release and the working tree");
+  const { old, current } = await buildBoth(cluster.directory);
+  const nodes = new Nodes(cluster);
+  const workloads: Workload[] = [];
+  const step = async (what: string, act: () => Promise<unknown>) => {
+    log(what);
+    await act();
+    await Promise.all([delay(stepMs), ...workloads.map((workload) => workload.waitForProgress())]);
+    // This compares the nodes' digests. Each version's CLI must understand the other's nodes.
+    for (const build of [old, current]) await nodes.run(build, "status", "--wait", "healthy");
+    assertEquals(cluster.unexpectedExits, []);
+  };
+
+  try {
+    await step(`starting three nodes of ${old.version}`, () => nodes.startAll(old));
+    const [oldClient, client] = [
+      cleanup.use(await nodes.connect(old)),
+      cleanup.use(await nodes.connect(current)),
+    ];
+    const rpc = cleanup.use(cluster.client());
+    // With history, a watch can resume at a node that has restarted from a snapshot.
+    await oldClient.history.enable();
+    const { version } = await oldClient.put("locked-count", "0");
+    cleanup.use(await storeWaitingJobs(oldClient));
+    const files = await saveFiles(cluster.directory, oldClient, (...args) => nodes.run(old, ...args));
+    for (const build of [old, current]) {
+      workloads.push(cleanup.use(new Workload(build, await nodes.connect(build), nodes.servers, version)));
+    }
+    await assertQueriesRefused(client);
+
+    await step("upgrading node 1", () => nodes.restart(1, current));
+    await step(`node 2, of ${old.version}, installs a snapshot of node 1`, () => nodes.resync(2, 1));
+    await step(`node 1 installs a snapshot of node 3, of ${old.version}`, () => nodes.resync(1, 3));
+    await step("upgrading node 2, and killing it as the leader", async () => {
+      await nodes.restart(2, current);
+      await nodes.makeLeader(2);
+      await cluster.node(2).kill();
+      await cluster.node(2).start();
+    });
+    await step("new features are refused by a leader of either version", async () => {
+      for (const leader of [3, 1]) {
+        await nodes.makeLeader(leader);
+        await assertRefused(client, rpc);
+      }
+    });
+    await step("rolling node 1 back with a snapshot that it wrote, and upgrading it again", async () => {
+      await nodes.run(current, "snapshot", "--node", "1");
+      await nodes.restart(1, old);
+      await nodes.run(old, "status", "--wait", "healthy");
+      await nodes.restart(1, current);
+    });
+    await step("upgrading node 3; new features work", async () => {
+      await nodes.restart(3, current);
+      await eventually(
+        "the feature level",
+        TIMEOUT_MS,
+        async () => (await nodes.run(current, "status")).includes(`requires drafty ${current.version}`),
+      );
+      await assertAvailable(client, rpc);
+    });
+    await step(`${old.version} refuses the directory of node 3`, async () => {
+      const node = cluster.node(3);
+      await node.terminate();
+      const { code, out, err } = await old.tryRun(
+        "--node",
+        "3",
+        ...nodes.configArgs,
+        "--data",
+        cluster.dataDirectory,
+      );
+      assertStringIncludes(out + err, `requires drafty ${current.version} or later`);
+      assertEquals(code, EXIT_NEEDS_NEWER_VERSION);
+      await node.start();
+    });
+
+    log("checking the results");
+    await Promise.all(workloads.map((workload) => workload.finish()));
+    for (const each of [oldClient, client]) {
+      await verifyWaitingJobs(each);
+      for (const workload of workloads) await workload.verify(each);
+    }
+    const lockRounds = workloads.reduce((sum, { rounds }) => sum + rounds.locks, 0);
+    assertEquals((await client.get("locked-count"))?.text, `${lockRounds}`, "the lock excluded");
+    log(`restoring a backup and importing an export of ${old.version}`);
+    await verifySavedFiles(current, files);
+    for (const { rounds } of workloads) log(`completed rounds: ${JSON.stringify(rounds)}`);
+  } catch (error) {
+    console.error(cluster.lastLines());
+    throw error;
+  }
+}
+
+/** What an operator does to the nodes. */
+class Nodes {
+  readonly servers: readonly string[];
+  readonly configArgs: readonly string[];
+  readonly #cluster: NodeCluster;
+
+  constructor(cluster: NodeCluster) {
+    this.#cluster = cluster;
+    this.servers = cluster.servers.map(({ host, port }) => `${host}:${port}`);
+    this.configArgs = ["--config", `${cluster.directory}/node-1.toml`];
+  }
+
+  run(build: Build, ...args: string[]): Promise<string> {
+    return build.run(...args, ...this.configArgs, "--timeout", `${TIMEOUT_MS}ms`);
+  }
+
+  connect({ library }: Build): Promise<Client> {
+    return library.connect(this.servers, { timeoutMs: TIMEOUT_MS });
+  }
+
+  async startAll({ program }: Build): Promise<void> {
+    for (const node of this.#cluster.nodes) node.program = program;
+    await this.#cluster.startAll();
+  }
+
+  async restart(id: number, { program }: Build): Promise<void> {
+    const node = this.#cluster.node(id);
+    assertEquals(await node.terminate(), 0);
+    node.program = program;
+    await node.start();
+    await this.#cluster.waitUntilFollows(id);
+  }
+
+  async makeLeader(id: number): Promise<void> {
+    using client = this.#cluster.client();
+    await eventually(`node ${id} to lead`, TIMEOUT_MS, async () => {
+      await client.transfer(id).catch(() => {});
+      return await this.#cluster.leader() === id;
+    });
+  }
+
+  /** Empties a node's directory, so that it has to install the snapshot of `leader`. */
+  async resync(id: number, leader: number): Promise<void> {
+    const node = this.#cluster.node(id);
+    await this.makeLeader(leader);
+    await node.terminate();
+    await Deno.remove(`${this.#cluster.dataDirectory}/${id}`, { recursive: true });
+    using client = this.#cluster.client({ servers: [this.#cluster.servers[leader - 1]!] });
+    for (let n = 0; n < 4; n++) await client.put("filler", new Uint8Array(STORAGE.snapshotAfterBytes));
+    await client.snapshot();
+    await node.start();
+    const isInstalled = () => node.countLogged({ event: "snapshot_installed" }) > 0;
+    await eventually(`node ${id} to install a snapshot`, TIMEOUT_MS, isInstalled);
+  }
+}

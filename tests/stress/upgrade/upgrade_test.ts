@@ -1,0 +1,10 @@
+/** The short version of `deno task stress upgrade`. */
+import { testOnProcesses } from "../../support/registration.ts";
+import { findHistoryProblem } from "./builds.ts";
+import { runUpgrade } from "./upgrade.ts";
+
+testOnProcesses(
+  "the last release and this build share a cluster during a rolling upgrade",
+  () => runUpgrade({ stepMs: 0, log: () => {} }),
+  findHistoryProblem(),
+);

@@ -1,0 +1,138 @@
+/**
+ * An application that uses one build's library and CLI throughout an upgrade. A quorum is always up, so every
+ * call must succeed.
+ *
+ * @module
+ */
+import { assert, assertEquals } from "@std/assert";
+import { setTimeout as delay } from "node:timers/promises";
+import type { Client } from "../../../src/client/public.ts";
+import { eventually } from "../../support/waiting.ts";
+import type { Build } from "./builds.ts";
+
+export const TIMEOUT_MS = 60_000;
+/** The pause between the rounds of each activity, which leaves the nodes a core. */
+const PAUSE_MS = 20;
+
+export class Workload {
+  /** How many rounds each activity has completed. */
+  readonly rounds = { writes: 0, locks: 0, jobs: 0, commands: 0 };
+  /** Rejects as soon as an activity fails. */
+  readonly running: Promise<unknown>;
+  readonly #build: Build;
+  readonly #client: Client;
+  readonly #servers: readonly string[];
+  readonly #producing = new AbortController();
+  readonly #consuming = new AbortController();
+  readonly #producers: Promise<unknown>;
+  readonly #watched: number[] = [];
+  readonly #handled = new Set<number>();
+
+  /** @param client a client of `build`'s library */
+  constructor(build: Build, client: Client, servers: readonly string[], afterVersion: string) {
+    this.#build = build;
+    this.#client = client;
+    this.#servers = servers;
+    this.#producers = Promise.all([
+      this.#repeat("writes", (n) => this.#write(n)),
+      this.#repeat("locks", () => this.#incrementUnderLock()),
+      this.#repeat("jobs", (n) => this.#enqueue(n)),
+      this.#repeat("commands", (n) => this.#runCommands(n)),
+    ]);
+    const { signal } = this.#consuming;
+    const worker = client.queue<number>(this.#name).listen((n) => this.#handled.add(n), { signal });
+    this.running = Promise.all([this.#producers, worker, this.#watch(afterVersion)]);
+    this.running.catch(() => {}); // reported by whoever waits for it next
+  }
+
+  /** The prefix of this workload's keys, and the name of its queue. */
+  get #name(): string {
+    return `app-${this.#build.version}`;
+  }
+
+  /** Resolves once each activity has completed a whole further round. */
+  async waitForProgress(): Promise<void> {
+    const before = Object.values(this.rounds);
+    while (Object.values(this.rounds).some((count, at) => count < before[at]! + 2)) {
+      await Promise.race([this.running, delay(PAUSE_MS)]);
+    }
+  }
+
+  /** Ends the activities, and checks that the watch and the worker have missed nothing. */
+  async finish(): Promise<void> {
+    this.#producing.abort();
+    await this.#producers;
+    const { writes, jobs } = this.rounds;
+    const isDelivered = () => this.#watched.length >= writes && this.#handled.size >= jobs;
+    await Promise.race([this.running, eventually("every change and job", TIMEOUT_MS, isDelivered)]);
+    this.#consuming.abort();
+    await this.running;
+    assertEquals(this.#watched, countTo(writes), "the watch has each write once, in order");
+    assertEquals([...this.#handled].sort((a, b) => a - b), countTo(jobs), "every job ran");
+  }
+
+  /** Checks that a store has exactly the writes that were acknowledged. */
+  async verify(client: Client): Promise<void> {
+    const entries = await client.list({ prefix: `${this.#name}/keys/` }).toArray();
+    assertEquals(entries.map(({ text }) => Number(text)).sort((a, b) => a - b), countTo(this.rounds.writes));
+    assertEquals(Number((await client.get(`${this.#name}/count`))?.text), this.rounds.writes);
+    assertEquals(await client.count({ prefix: `${this.#name}/commands/` }), this.rounds.commands);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#producing.abort();
+    this.#consuming.abort();
+    await this.#client.close();
+  }
+
+  async #repeat(
+    activity: keyof Workload["rounds"],
+    runRound: (n: number) => Promise<unknown>,
+  ): Promise<void> {
+    while (!this.#producing.signal.aborted) {
+      await runRound(this.rounds[activity]);
+      this.rounds[activity]++;
+      await delay(PAUSE_MS);
+    }
+  }
+
+  async #write(n: number): Promise<void> {
+    const key = `${this.#name}/keys/${n}`;
+    await this.#client.atomic().check(key, null).set(key, `${n}`).commit();
+    assertEquals(await this.#client.increment(`${this.#name}/count`), n + 1);
+    assertEquals((await this.#client.get(key))?.text, `${n}`);
+    const [last] = await this.#client.list({ prefix: key }, { limit: 1 }).toArray();
+    assertEquals(last?.text, `${n}`);
+  }
+
+  /** The workloads share the lock and the key, so the key counts all their rounds if the lock excludes. */
+  async #incrementUnderLock(): Promise<void> {
+    await using lock = await this.#client.lock("shared", { ttlMs: TIMEOUT_MS });
+    const count = Number((await this.#client.get("locked-count"))?.text ?? 0);
+    await this.#client.put("locked-count", `${count + 1}`, { fence: lock });
+  }
+
+  #enqueue(n: number): Promise<unknown> {
+    return this.#client.queue(this.#name).enqueue(n);
+  }
+
+  async #runCommands(n: number): Promise<void> {
+    const run = (...args: string[]) =>
+      this.#build.run(...args, "--server", this.#servers.join(), "--timeout", `${TIMEOUT_MS}ms`);
+    const key = `${this.#name}/commands/${n}`;
+    await run("put", key, "value");
+    if (n % 2 === 0) assert((await run("list", key)).includes("value"));
+    else assert((await run("queue", "stats")).includes("ready"));
+  }
+
+  async #watch(after: string): Promise<void> {
+    const options = { after, signal: this.#consuming.signal };
+    for await (const event of this.#client.watch({ prefix: `${this.#name}/keys/` }, options)) {
+      this.#watched.push(event.kind === "set" ? Number(event.text) : -1);
+    }
+  }
+}
+
+function countTo(count: number): number[] {
+  return Array.from({ length: count }, (_, n) => n);
+}
