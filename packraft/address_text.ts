@@ -17,3 +17,11 @@ export function splitAddress(text: string): { host: string; ports: number[] } | 
   const host = bracketed ?? plain;
   return host === undefined ? undefined : { host, ports: ports.split(":").slice(1).map(Number) };
 }
+
+/**
+ * Whether a host is certain to be loopback: a literal loopback address or "localhost". Any other name, such
+ * as 127.example.com, may resolve to another host.
+ */
+export function isLoopbackHost(host: string): boolean {
+  return /^(localhost|::1|(0:){7}1|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3})$/i.test(host);
+}

@@ -44,6 +44,7 @@ export type {
   BackupRequest,
   ChangeMembersRequest,
   ClientRequest,
+  ConsentRequest,
   ConsoleRequest,
   DeleteRequest,
   ForwardRequest,
@@ -67,6 +68,7 @@ export type {
 export type {
   ClaimResponse,
   ClientResponse,
+  ConsentResponse,
   ConsoleResponse,
   DeleteResponse,
   GetResponse,

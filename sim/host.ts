@@ -662,7 +662,7 @@ function certificateIdentity(
 
 function nodeOptions(
   node: NodeId,
-  { heartbeatMs, electionTimeoutMs, lingerMs, segmentBytes, snapshotAfterBytes, hasTls }: Settings,
+  { heartbeatMs, electionTimeoutMs, lingerMs, segmentBytes, snapshotAfterBytes, hasTls, bootstrap }: Settings,
   members: Configuration,
   { flags, quotaBytes, expectedUid }: Host,
 ): NodeOptions {
@@ -671,6 +671,7 @@ function nodeOptions(
       ...DEFAULTS,
       clusterId: CLUSTER,
       expectedUid,
+      bootstrap,
       // Optional because simulated clients have no TLS. Peers still use it.
       tls: hasTls ? { ca: "", optional: true } : undefined,
       heartbeatMs,

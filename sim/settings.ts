@@ -114,6 +114,8 @@ export interface Settings {
   readonly loadedLogBytes: number;
   /** If false, nodes start with empty directories and run the bootstrap protocol. */
   readonly isBootstrapped: boolean;
+  /** `cluster.bootstrap`. With "manual", the simulated operator consents (`faults/consents.ts`). */
+  readonly bootstrap: "auto" | "manual";
   /** The size of each node's watch buffer. By default, it never fills. */
   readonly changeLogBytes?: number;
   /** The socket buffer of client connections. By default, writes are never partial. */
@@ -233,6 +235,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     snapshotChunkBytes: random.pick([50, 500, 100_000]),
     keptLogBytes: random.pick([0, 1_000, 100_000]),
     isBootstrapped: random.chance(0.7),
+    bootstrap: new Random(seed, "bootstrap").pick(["auto", "manual"] as const),
   };
   const spares = random.pick([0, 1, 2]);
   const churn = random.chance(0.5) ? 1 : 0;

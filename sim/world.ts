@@ -32,6 +32,7 @@ import { Checker } from "./checkers/checker.ts";
 import { DiskIntegrity, type DiskIntegrityWorld } from "./checkers/disk_integrity.ts";
 import { Violation } from "./checkers/violation.ts";
 import { type Fault, formatFault } from "./faults/actions.ts";
+import { Consents } from "./faults/consents.ts";
 import { LeaderIsolation } from "./faults/leader_isolation.ts";
 import { Directories, type DirectoriesWorld, isDirectoryFault } from "./faults/directories.ts";
 import { canLose, loseFiles } from "./faults/file_losses.ts";
@@ -87,6 +88,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
   readonly streams: Streams;
   readonly hosts: readonly Host[];
   readonly operator: Operator;
+  readonly consents: Consents;
   readonly membership: Membership;
   readonly diskIntegrity: DiskIntegrity;
   /** Whether a node has taken a write that it could not finish for damage (`isUnfinishedLastRecord`). */
@@ -145,6 +147,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     this.diskIntegrity = new DiskIntegrity(this, () => this.queue.nowMs);
     this.directories = new Directories(this, new Random(seed, "directories"));
     this.operator = new Operator(this, new Random(seed, "operator"));
+    this.consents = new Consents(this, new Random(seed, "consents"));
     this.membership = new Membership(this, this.operator, new Random(seed, "membership"));
     options.onCreate?.(this);
     for (const host of this.hosts) host.start();
@@ -551,6 +554,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     const kind = KIND_OF_EVENT[event.kind] ?? "note";
     this.trace.log(this.queue.nowMs, () => `node ${node} ${formatReplicaEvent(event)}`, kind, { event });
     this.#leaderIsolation.onEvent(node, event);
+    if (event.kind === "awaitingConsent") this.consents.onQuestion();
   }
 }
 

@@ -262,6 +262,13 @@ export type TransferResponse = {
   readonly leader: number;
 };
 
+/** The node has received a ConsentRequest. Its status shows what it does next. */
+export type ConsentResponse = {
+  readonly type: "ConsentResponse";
+  /** False if the node was not waiting for consent to that question. */
+  readonly isAccepted: boolean;
+};
+
 /** The handshake succeeded. Identifies the node and its cluster. */
 export type HelloResponse = {
   readonly type: "HelloResponse";
@@ -345,6 +352,7 @@ export type ClientResponse =
   | SnapshotResponse
   | MembersResponse
   | TransferResponse
+  | ConsentResponse
   | HelloResponse
   | ConsoleResponse
   | SubmitResponse
@@ -497,5 +505,6 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
       messages: list(bytes({ max: MAX_QUERY_RESULT_BYTES }), { max: MAX_CLAIMS }),
     }),
   },
+  ConsentResponse: { number: 0x96, schema: record({ isAccepted: bool }) },
   ErrorResponse: { number: 0x87, schema: ERROR_RESPONSE },
 };

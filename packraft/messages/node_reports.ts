@@ -189,7 +189,20 @@ export const STATUS_NUMBER: Schema<StatusNumber> = record({ id: varint, value: v
 export const STATUS_NUMBER_IDS = {
   /** No node sends this id, so tests can use it as one that a client does not know. */
   reservedForTests: 0,
+  /** What the node waits for an operator's consent to: 0 for nothing, 1 to bootstrap, 2 to resume. */
+  question: 1,
+  /** The id to send in a ConsentRequest, or 0. */
+  questionId: 2,
+  /** The index at which the cluster's log would end after that consent, or 0. */
+  questionIndex: 3,
+  /** The Unix time in ms of the node's last log entry, or 0 if unknown. */
+  lastEntryMs: 4,
+  /** 1 if the node may bootstrap without hearing from every voter. */
+  newCluster: 5,
 } as const;
+
+/** The values of the status number `question`, by position. */
+export const QUESTIONS = [undefined, "bootstrap", "resume"] as const;
 
 /** Returns the value with this id, or `undefined` if the node is too old to report it. */
 export function findStatusNumber(

@@ -120,6 +120,13 @@ export class DirectorySteps {
     this.#world.force({ kind: "flagLeft", node, flag, isLeft: true });
   }
 
+  /** Keeps the operator from answering questions until `release` is called. */
+  holdConsent(): { release(): void } {
+    const { consents } = this.#world;
+    consents.isAway = true;
+    return { release: () => consents.isAway = false };
+  }
+
   /** Sets the node's `expected_uid` to the cluster's committed uid, from its next start. */
   pinClusterUid(node: NodeId): void {
     const { clusterUid } = this.#world.checker;

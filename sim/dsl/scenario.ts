@@ -111,6 +111,7 @@ export const SETTINGS: Omit<Settings, "nodes"> = {
   keptLogBytes: 0,
   loadedLogBytes: 1_000_000,
   isBootstrapped: true,
+  bootstrap: "auto",
 };
 
 export function scenario(

@@ -134,6 +134,27 @@ export const INCARNATION_MUTANTS: readonly Mutant[] = [
     scenario: "uid-heard-before-empty",
   },
   {
+    name: "bootstraps-unasked",
+    summary: "empty nodes form a second cluster without an operator's consent",
+    origin: "drafty 0.1.0: volumes that were not mounted after a reboot",
+    rules: { needsConsent: (action) => action === "resume" },
+    scenario: "all-directories-empty",
+  },
+  {
+    name: "resumes-unasked",
+    summary: "stale copies resume without an operator's consent",
+    origin: "drafty 0.1.0: two old copies beside a lagging original",
+    rules: { needsConsent: (action, gated) => action === "bootstrap" && gated.includes(action) },
+    scenario: "stale-copies",
+  },
+  {
+    name: "consent-covers-anything",
+    summary: "consent to resume still counts after the most complete log has been replaced",
+    origin: "a flag left in a unit file",
+    rules: { consentCovers: (consentedTo) => consentedTo !== undefined },
+    scenario: "directory-swapped-after-consent",
+  },
+  {
     name: "bootstrap-is-final",
     summary: "a node that bootstrapped by mistake votes in the cluster that it should have rejoined",
     origin: "drafty: only a forced bootstrap was provisional",

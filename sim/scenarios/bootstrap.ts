@@ -1,6 +1,6 @@
 /**
- * Scenarios for bootstrap, above all one that happens by mistake, and for the flags meant for a single start:
- * `--new-cluster` and `--rejoin`.
+ * Scenarios for starting a cluster, above all from the wrong directories, and for the flags meant for a single
+ * start: `--new-cluster` and `--rejoin`.
  *
  * @module
  */
@@ -86,8 +86,6 @@ function startWithoutVolumes(c: ScenarioContext): void {
   }
   const mountedCount = random.chance(0.7) ? 0 : 1 + random.below(minority);
   const unmounted = new Set(random.shuffled(nodes).slice(mountedCount));
-  // Empty nodes that elect a leader form a second cluster, which the checker cannot tell from the first.
-  c.drop(({ type }, from, to) => type === "PreVoteRequest" && unmounted.has(from) && unmounted.has(to));
   for (const node of unmounted) {
     swapAndStart(c, node, pauseMs());
     if (random.chance(0.3)) c.crash(node);
@@ -100,17 +98,73 @@ function startWithoutVolumes(c: ScenarioContext): void {
   c.expectEqual("x", c.get("x"), "1");
 }
 
+/** Backs up every node, commits a write that the `lagging` nodes lack, and stops the cluster. */
+function backUpAndWrite(c: ScenarioContext, lagging: readonly NodeId[]): void {
+  c.elect(1);
+  c.put("x", "old");
+  c.settle();
+  for (const node of c.nodes) c.directories.backUp(node);
+  c.crash(...lagging);
+  c.put("x", "new", { at: 1 });
+  c.crash(...c.nodes);
+  c.advance(100); // drain the in-flight messages
+}
+
+/** Puts a copy of each node's backup in place of its directory, which `swap` brings back. */
+function useCopies(c: ScenarioContext, ...nodes: readonly NodeId[]): void {
+  for (const node of nodes) {
+    c.directories.swap(node);
+    c.directories.restore(node, "copies");
+  }
+}
+
+function expectToWait(c: ScenarioContext, nodes: readonly NodeId[], action: string): void {
+  c.advance(5_000);
+  for (const node of nodes) {
+    c.expectEqual(`the question of node ${node}`, c.view(node)?.question?.action, action);
+  }
+}
+
+/**
+ * Brings the real directories back one at a time, and expects the write to have survived. Once there is a
+ * leader, a running node keeps its directory, on which it may have been readmitted.
+ */
+function returnDirectories(c: ScenarioContext, nodes: readonly NodeId[]): void {
+  const consent = c.directories.holdConsent();
+  for (const node of c.random.shuffled(nodes)) {
+    if (c.leader !== 0 && c.isUp(node)) continue;
+    c.directories.swap(node);
+    c.restart(node);
+    c.advance(c.random.pick([20, 200, 2_000]));
+  }
+  consent.release();
+  c.expectEqual("x", c.get("x"), "new");
+}
+
+/** Every node that has the last write starts on an older copy, and so may some of the others. */
+function startOnStaleCopies(c: ScenarioContext): void {
+  const lagging = c.random.shuffled(c.nodes.slice(1)).slice(0, Math.floor(c.nodes.length / 2));
+  backUpAndWrite(c, lagging);
+  const copied = c.nodes.filter((node) => !lagging.includes(node) || c.random.chance(0.3));
+  useCopies(c, ...copied);
+  c.restart(...c.nodes);
+  expectToWait(c, copied, "resume");
+  returnDirectories(c, copied);
+}
+
 export const BOOTSTRAP_SCENARIOS = [
   scenario("volumes-not-mounted", {
     nodes: 3,
     description: "no write is lost if all or most nodes start on empty directories by mistake",
     source: "volumes that were not mounted after a power cut",
+    settings: { bootstrap: "manual" },
   }, startWithoutVolumes),
 
   scenario("volumes-not-mounted-of-five", {
     nodes: 5,
     description: "no write is lost if all or most of five nodes start on empty directories by mistake",
     source: "volumes that were not mounted after a power cut",
+    settings: { bootstrap: "manual" },
   }, startWithoutVolumes),
 
   scenario("mistaken-bootstrap", {
@@ -392,5 +446,69 @@ export const BOOTSTRAP_SCENARIOS = [
     c.members.startWith(1, initialConfiguration(1));
     c.until("node 1 follows", () => c.role(1) === "follower" && c.hasCaughtUp(1));
     c.expectEqual("x", c.get("x", { at: 1 }), "old");
+  }),
+];
+
+/** Scenarios in which only an operator can know whether the directories are the right ones. */
+export const CONSENT_SCENARIOS = [
+  scenario("stale-copies", {
+    nodes: 3,
+    description: "a majority on stale copies waits, and loses nothing once the real directories are back",
+    source: "a wrong data path that was rolled out",
+  }, startOnStaleCopies),
+
+  scenario("stale-copies-of-five", {
+    nodes: 5,
+    description: "a majority of five on stale copies waits, and loses nothing",
+    source: "a wrong data path that was rolled out",
+  }, startOnStaleCopies),
+
+  scenario("all-directories-empty", {
+    nodes: 3,
+    description: "with manual bootstrap, empty nodes wait instead of forming a second cluster",
+    source: "volumes that were not mounted after a reboot",
+    settings: { bootstrap: "manual" },
+  }, (c) => {
+    backUpAndWrite(c, [3]);
+    for (const node of c.nodes) {
+      c.directories.swap(node);
+      if (c.random.chance(0.5)) c.directories.leaveFlag(node, "newCluster");
+    }
+    c.restart(...c.nodes);
+    expectToWait(c, c.nodes, "bootstrap");
+    returnDirectories(c, c.nodes);
+  }),
+
+  scenario("bootstrap-partly-delivered", {
+    nodes: 3,
+    description: "a bootstrap that reached one node is finished by repeating it, even after restarts",
+    source: "drafty",
+    settings: { bootstrap: "manual", isBootstrapped: false },
+  }, (c) => {
+    for (const node of [2, 3]) c.cut(0, node);
+    c.until("node 1 has bootstrapped", () => c.role(1) === "preCandidate");
+    c.restart(...c.random.shuffled(c.nodes).slice(c.random.below(4)));
+    expectToWait(c, [2, 3], "bootstrap");
+    c.heal();
+    c.put("x", "1");
+  }),
+
+  scenario("directory-swapped-after-consent", {
+    nodes: 3,
+    description: "consent to resume is void once the most complete log has been replaced by an older one",
+    source: "drafty",
+  }, (c) => {
+    backUpAndWrite(c, [3]);
+    const consent = c.directories.holdConsent();
+    useCopies(c, 2, 3);
+    c.restart(...c.nodes);
+    expectToWait(c, [2, 3], "resume");
+    useCopies(c, 1);
+    c.advance(100); // drain node 1's in-flight messages
+    consent.release();
+    c.until("the consent has arrived", () => [2, 3].every((node) => c.view(node)?.question === undefined));
+    c.restart(1);
+    expectToWait(c, c.nodes, "resume");
+    returnDirectories(c, [1]);
   }),
 ];

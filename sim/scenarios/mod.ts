@@ -10,7 +10,7 @@ import { SLOW_SCENARIOS } from "../slow/scenarios.ts";
 import { REMOVAL_SCENARIOS } from "./removals.ts";
 import { DIRECTORY_SCENARIOS } from "./directories.ts";
 import { DISK_SCENARIOS } from "./disks.ts";
-import { BOOTSTRAP_SCENARIOS } from "./bootstrap.ts";
+import { BOOTSTRAP_SCENARIOS, CONSENT_SCENARIOS } from "./bootstrap.ts";
 import { MEMBER_SCENARIOS } from "./members.ts";
 import { MOVE_SCENARIOS } from "./moves.ts";
 import { NETWORK_SCENARIOS } from "./networks.ts";
@@ -42,6 +42,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...DIRECTORY_SCENARIOS,
   ...SEGMENT_SCENARIOS,
   ...BOOTSTRAP_SCENARIOS,
+  ...CONSENT_SCENARIOS,
   ...STALE_REJOIN_SCENARIOS,
   ...SNAPSHOT_SCENARIOS,
   ...UNLOADED_SCENARIOS,

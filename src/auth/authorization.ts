@@ -38,6 +38,7 @@ const REQUIRED_ROLES: Readonly<Record<ClientRequest["type"], Role>> = {
   BackupRequest: "admin",
   ChangeMembersRequest: "admin",
   TransferRequest: "admin",
+  ConsentRequest: "admin",
   ConsoleRequest: "admin",
 };
 
@@ -90,6 +91,7 @@ function coversRequest(identity: Identity, request: ClientRequest, isKeyValueSto
     case "SnapshotRequest":
     case "ChangeMembersRequest":
     case "TransferRequest":
+    case "ConsentRequest":
     case "ConsoleRequest":
       return true; // these requests name no keys to check against the scopes
   }

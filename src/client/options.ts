@@ -5,6 +5,7 @@
  */
 import {
   CLIENT_ID_BYTES,
+  isLoopbackHost,
   MAX_CLUSTER_ID_BYTES,
   MAX_HOST_BYTES,
   MAX_PORT,
@@ -31,12 +32,6 @@ import { type CredentialProvider, keepLastValid } from "./transport/credential_p
 import type { TokenSource } from "./transport/handshake.ts";
 import { runtimePlatform } from "./transport/runtimes.ts";
 import { checkedTls, tlsPlatform } from "./transport/tls.ts";
-
-/**
- * Matches the hosts that are certain to be loopback: literal loopback addresses and "localhost". Any other
- * name, such as 127.example.com, may resolve to another host.
- */
-const LOOPBACK = /^(localhost|::1|(0:){7}1|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3})$/i;
 
 const DEFAULT_TIMEOUT_MS = 5_000;
 const DEFAULT_ATTEMPT_TIMEOUT_MS = 1_000;
@@ -260,7 +255,7 @@ function restrictToLoopback(
 }
 
 function requireLoopback(address: ServerAddress): void {
-  if (LOOPBACK.test(address.host)) return;
+  if (isLoopbackHost(address.host)) return;
   throw new RequestError(
     `refusing to send the token to ${
       formatServerAddress(address)

@@ -368,6 +368,12 @@ export class RpcClient {
     return expectResponse(response, "SnapshotResponse");
   }
 
+  /** Consents to a question in the status of the node that responds. Resolves to whether it was still open. */
+  async consent(questionId: number): Promise<boolean> {
+    const [response] = await this.#read({ type: "ConsentRequest", questionId });
+    return expectResponse(response, "ConsentResponse").isAccepted;
+  }
+
   /**
    * Runs a console command on the first node that responds; an empty line polls for output. Console settings
    * last as long as the connection, so they do not work with `oneShot`.

@@ -47,6 +47,8 @@ export interface ClusterConfig {
   readonly clusterId: string;
   /** If set, nodes and clients accept only the cluster with this UID. */
   readonly expectedUid: string | undefined;
+  /** Whether empty nodes form a new cluster by themselves, or wait until an operator bootstraps it. */
+  readonly bootstrap: "auto" | "manual";
   /** How often a leader sends heartbeats, in ms. */
   readonly heartbeatMs: number;
   /**

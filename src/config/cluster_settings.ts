@@ -22,6 +22,7 @@ export interface ClusterSettings {
   readonly cluster?: {
     readonly id?: string;
     readonly expectedUid?: string;
+    readonly bootstrap?: "auto" | "manual";
     readonly preset?: "production" | "classroom";
     readonly heartbeatMs?: number;
     readonly electionTimeoutMs?: readonly [min: number, max: number];

@@ -17,6 +17,9 @@ export const DEFAULT_CLUSTER_TOML =
 # Cluster name. Nodes reject messages and data directories that belong to another cluster.
 id = "drafty"
 
+# Unless every host below is a loopback address, empty nodes wait for "drafty bootstrap", so that unmounted
+# volumes cannot start a second cluster. To choose for yourself: bootstrap = "manual"
+
 # A cluster gets a random UID at bootstrap, shown by "drafty status". To tell clusters with the same name apart,
 # pin it afterwards: expected_uid = "32 hex digits"
 

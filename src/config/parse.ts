@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAX_CLUSTER_ID_BYTES, MAX_HOST_BYTES, MAX_NODE_ID } from "../../packraft/mod.ts";
+import { isLoopbackHost, MAX_CLUSTER_ID_BYTES, MAX_HOST_BYTES, MAX_NODE_ID } from "../../packraft/mod.ts";
 import { normalizeHost } from "./addresses/host_normalization.ts";
 import { isWildcardAddress } from "./addresses/wildcard_address.ts";
 import type { ClusterConfig, NodeAddress, TlsConfig } from "./cluster_config.ts";
@@ -96,7 +96,7 @@ export function parseRoot(root: Table, source: string): ClusterConfig {
       typeName: "an integer number of milliseconds",
     })
     : preset.heartbeatMs;
-  return {
+  const config = {
     source,
     clusterId: cluster.has("id") ? cluster.text("id", MAX_CLUSTER_ID_BYTES) : "drafty",
     expectedUid: cluster.has("expected_uid") ? cluster.clusterUid("expected_uid") : undefined,
@@ -133,7 +133,10 @@ export function parseRoot(root: Table, source: string): ClusterConfig {
       : DEFAULT_SNAPSHOT_AFTER_BYTES,
     ...(storage.has("quota_bytes") && { quotaBytes: storage.integer("quota_bytes", QUOTA_BYTES) }),
     nodes: parseNodes(root, source),
-  };
+  } as const;
+  const isLocal = config.nodes.every(({ host }) => isLoopbackHost(host));
+  const bootstrap = cluster.has("bootstrap") ? cluster.oneOf("bootstrap", ["auto", "manual"]) : undefined;
+  return { ...config, bootstrap: bootstrap ?? (isLocal ? "auto" : "manual") };
 }
 
 function parseElectionTimeout(

@@ -11,6 +11,8 @@ export const SETTINGS = {
     id: "Cluster name. Nodes reject messages and data directories that belong to another cluster.",
     expected_uid:
       "Accept only the cluster with this UID (32 hex digits), and never bootstrap. Set it once the cluster is running.",
+    bootstrap:
+      'Whether empty nodes form a new cluster by themselves (`"auto"`) or wait for `drafty bootstrap` (`"manual"`). The default is `"auto"` only if every `host` is a loopback address.',
     preset:
       '`"production"` or `"classroom"`. Supplies the defaults for timing, `console`, `log_messages` and `polite`.',
     heartbeat_ms: "Interval between the leader's heartbeats.",

@@ -8,7 +8,7 @@ import { ADDRESS_BOOK } from "../config/addresses/mod.ts";
 import type { HostInfo, ReplicaOptions } from "../replica/mod.ts";
 import { APPLY_STEP_MS, computeMaxUnappliedBytes, type MemoryBudget, type Platform } from "../runtime/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
-import type { DurableStorage } from "../storage/mod.ts";
+import type { DataDirectory } from "../storage/mod.ts";
 import { createInitialConfiguration } from "./lifecycle/bootstrap.ts";
 import type { NodeOptions } from "./node_options.ts";
 
@@ -37,7 +37,7 @@ const MAX_CLOCK_ORIGIN = 2 ** 48;
 
 export function createReplicaOptions(
   options: NodeOptions,
-  storage: DurableStorage,
+  storage: DataDirectory,
   store: ReplicatedState,
   platform: Pick<Platform, "random" | "randomBytes">,
   hostInfo: () => HostInfo,
@@ -62,6 +62,11 @@ export function createReplicaOptions(
       generateClusterUid: () => platform.randomBytes(16).toHex(),
       isNewCluster: newCluster,
       expectedUid: config.expectedUid,
+      gatedActions: [
+        ...config.bootstrap === "auto" ? [] : ["bootstrap"] as const,
+        // Without birth times a remount can look like a copy, and every reboot would need an operator.
+        ...storage.report.hasBirthTimes ? ["resume"] as const : [],
+      ],
     },
     clusterId: config.clusterId,
     storage,

@@ -7,6 +7,7 @@
  */
 import { isPlausible } from "./integrity/range_checks.ts";
 import { PAPER_RULES, quorumValue } from "./rules.ts";
+import type { GatedAction } from "./types.ts";
 
 /** What a leader knows when a ReadIndexRequest of its own term arrives. */
 export interface ReadRequestFacts {
@@ -179,6 +180,12 @@ const EXTENSION_RULES = {
    * (`bootstrap.ts`).
    */
   refusesBootstrap: (hasExpectedUid: boolean, hasHeardUid: boolean): boolean => hasExpectedUid || hasHeardUid,
+
+  /** Whether `action` waits for an operator, who alone knows if the directories are right (`consent.ts`). */
+  needsConsent: (action: GatedAction, gated: readonly GatedAction[]): boolean => gated.includes(action),
+
+  /** Consent covers only the state that the operator was asked about (`consent.ts`). */
+  consentCovers: (consentedTo: string | undefined, subject: string): boolean => consentedTo === subject,
 
   /**
    * Whether a server must rejoin because its log lacks the committed cluster uid that a peer shows. It may

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Rules } from "./extension_rules.ts";
-import type { AddressBook, Configuration, MembershipCodec, NodeId, Timestamp } from "./types.ts";
+import type { AddressBook, Configuration, GatedAction, MembershipCodec, NodeId, Timestamp } from "./types.ts";
 
 export interface RaftOptions {
   readonly id: NodeId;
@@ -56,6 +56,8 @@ export interface RaftOptions {
    * The uid of the existing cluster that this server belongs to. If it is set, the server never bootstraps.
    */
   readonly expectedUid?: string | undefined;
+  /** The actions that wait for an operator's consent. None by default. */
+  readonly gatedActions?: readonly GatedAction[];
   /** Defaults to `RAFT_RULES`. Only the simulator overrides it. */
   readonly rules?: Rules;
 }

@@ -7,7 +7,16 @@
 import type { OpenBatch } from "./pacing.ts";
 import type { Readings } from "./time/clock_readings.ts";
 import type { Progress } from "./replication/progress.ts";
-import type { Configuration, DiskState, NodeId, RaftEvent, RejoinResponse, VoteRejection } from "./types.ts";
+import type {
+  Configuration,
+  DiskState,
+  GatedAction,
+  LogPosition,
+  NodeId,
+  RaftEvent,
+  RejoinResponse,
+  VoteRejection,
+} from "./types.ts";
 
 export interface Follower {
   readonly name: "follower";
@@ -169,8 +178,22 @@ export interface Rejoining {
    * before that, and again once they show such a quorum.
    */
   noQuorumSinceMs: number | undefined;
+  /** The latest question to the operator, and whether its answer is all that this server still waits for. */
+  question: Question | undefined;
+  isAwaitingConsent: boolean;
   /** The last emitted event of each kind, as JSON, so that repeats can be suppressed. */
   readonly emitted: Map<RaftEvent["kind"], string>;
+}
+
+/** A step for which a server needs the operator's consent (`consent.ts`). */
+export interface Question {
+  readonly action: GatedAction;
+  /** The random number with which the operator names this question. */
+  readonly id: number;
+  /** The action and the state that it would start from, as a string to compare. */
+  readonly subject: string;
+  /** Where the cluster's log would end. Any later write is lost. */
+  readonly logEnd: LogPosition;
 }
 
 /** The retained fields of a peer's RejoinResponse. */

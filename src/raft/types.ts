@@ -137,6 +137,9 @@ export interface Proposal {
 /** The roles that an operator can request (`server.ts`). */
 export type RequestedRole = "follower" | "candidate" | "leader";
 
+/** The ways to start a cluster without a leader, either of which may need consent (`consent.ts`). */
+export type GatedAction = "bootstrap" | "resume";
+
 /** Sender metadata from a message's envelope. */
 export interface SenderInfo {
   /** The sender's incarnation. If absent, the sender is assumed to be the locally known incarnation. */
@@ -182,6 +185,8 @@ export type Input =
   | { readonly kind: "transfer"; readonly token: number; readonly to: NodeId }
   /** An operator's role change request. Emits `roleChangeRejected` if the protocol does not allow it. */
   | { readonly kind: "newState"; readonly role: RequestedRole }
+  /** An operator's consent to the question with this id. Ignored if the server has no such question. */
+  | { readonly kind: "consent"; readonly id: number }
   /**
    * Advances the clocks; no other input does. May follow any input.
    *
@@ -391,6 +396,8 @@ export type RaftEvent =
   | { readonly kind: "sendingSnapshot"; readonly to: NodeId; readonly index: number }
   | { readonly kind: "snapshotInstalled"; readonly from: NodeId; readonly index: number }
   | { readonly kind: "rejoinWaiting"; readonly diskState: DiskState; readonly unreachable: readonly NodeId[] }
+  /** This node waits for an operator's consent to `action`, after which the log would end at `index`. */
+  | { readonly kind: "awaitingConsent"; readonly action: GatedAction; readonly index: number }
   | { readonly kind: "rejoined"; readonly term: number }
   /** Peers don't list this node as a member. It waits for an operator to add it. */
   | { readonly kind: "notRegistered"; readonly members: readonly NodeId[] }
@@ -438,8 +445,16 @@ export type RaftEvent =
   | { readonly kind: "disputed"; readonly by: readonly NodeId[]; readonly index: number }
   /** No voter has prior state, but this node does not bootstrap, because it knows of an existing cluster. */
   | { readonly kind: "bootstrapRefused"; readonly clusterUid: string }
-  /** Too few nodes have a usable log to form a quorum, so this node cannot rejoin. */
-  | { readonly kind: "rejoinImpossible"; readonly diskState: DiskState; readonly without: readonly NodeId[] }
+  /**
+   * Too few nodes have a usable log to form a quorum, so this node cannot rejoin. `isSuperseded` means that
+   * it has been admitted with another directory since it last ran with this one.
+   */
+  | {
+    readonly kind: "rejoinImpossible";
+    readonly diskState: DiskState;
+    readonly without: readonly NodeId[];
+    readonly isSuperseded?: true;
+  }
   | {
     readonly kind: "ignored";
     readonly from: NodeId;

@@ -6,7 +6,7 @@
 import { hasLostLeader, isCutOff, isOutOfSync, ownClockMs, stalenessMs } from "./time/staleness.ts";
 import type { RaftLog } from "./log/log.ts";
 import type { Progress } from "./replication/progress.ts";
-import type { Role } from "./role.ts";
+import type { Question, Role } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { Configuration, LogPosition, NodeId, RoleName } from "./types.ts";
 
@@ -37,6 +37,8 @@ export interface RaftView {
   /** The replication progress of each follower. Set only on the leader. */
   readonly progress: ReadonlyMap<NodeId, Readonly<Progress>> | undefined;
   readonly roleState: Readonly<Role>;
+  /** Set while an operator's consent is all that this server waits for. */
+  readonly question: Question | undefined;
   /** The staleness bound, or undefined if unknown (`staleness.ts`). */
   readonly ageMs: number | undefined;
   /** Whether the state is so stale that this server may be partitioned from the cluster. */
@@ -89,6 +91,7 @@ export function createView(state: ServerState): RaftView {
     committedConfiguration: state.committedConfiguration,
     progress: role.name === "leader" ? role.progress : undefined,
     roleState: role,
+    question: role.name === "rejoining" && role.isAwaitingConsent ? role.question : undefined,
     ageMs: stalenessMs(state),
     isOutOfSync: isOutOfSync(state),
     clockMs: ownClockMs(state),

@@ -70,5 +70,6 @@ function formatDisputed(index: number, nodes: readonly number[]): string {
 
 function formatConflict(index: number, leader: number): string {
   return `committed entry ${index} conflicts with the log of the leader, node ${leader}: the other nodes were started ` +
-    "from older data. Nothing was changed; this data directory may hold the only copy of the entries they lack";
+    "from older data, as after adopt; check their data paths and mounts. Nothing was changed; this data " +
+    "directory has the writes that they lost, and may be the only copy";
 }

@@ -346,6 +346,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       ],
       oldestWrite: this.#requests.writes.oldest,
       waitingWrites: this.#requests.writes.size,
+      isNewCluster: options.raft.isNewCluster === true,
     });
   }
 

@@ -37,6 +37,8 @@ export type DirectoryErrorCode =
   | "insufficientMemory"
   /** The last segment is missing, and there is no other voter. */
   | "missingSegment"
+  /** The node has since been readmitted on another directory, and no quorum can admit it on this one. */
+  | "supersededDirectory"
   /** Acknowledged state was lost, and no peer can restore it. */
   | "lostDurableState";
 

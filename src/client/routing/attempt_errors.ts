@@ -164,8 +164,8 @@ export class AttemptErrors {
       const responses = attemptErrors.filter(([, { kind }]) => kind === "noLeader" || kind === "redirected");
       if (responses.every(([, { reason }]) => reason === "bootstrapping")) {
         return new NoLeaderError(
-          `no leader ${after}: the nodes that responded have no data yet, and a new cluster waits for all its ` +
-            "members; start the remaining nodes",
+          `no leader ${after}: the nodes that responded have no data; if the cluster has run before, check ` +
+            "their data paths and mounts; a new one waits for all its members, and may need to be bootstrapped",
           "bootstrapping",
         );
       }

@@ -26,6 +26,7 @@ const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["typ
   MembersRequest: "MembersResponse",
   ChangeMembersRequest: "MembersResponse",
   TransferRequest: "TransferResponse",
+  ConsentRequest: "ConsentResponse",
   ConsoleRequest: "ConsoleResponse",
 };
 
@@ -39,6 +40,7 @@ const REQUEST_KINDS: Readonly<Record<ClientRequest["type"], "local" | "read" | "
   PingRequest: "local",
   StatusRequest: "local",
   SnapshotRequest: "local",
+  ConsentRequest: "local",
   ConsoleRequest: "local",
   SubscribeRequest: "local",
   UnsubscribeRequest: "local",

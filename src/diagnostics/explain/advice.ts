@@ -22,6 +22,8 @@ export type ClusterNotice =
   | { readonly code: "notMember"; readonly node: number; readonly address: string | undefined }
   /** There is no leader, and members respond at addresses other than their registered ones. */
   | { readonly code: "membersMoved" }
+  /** The nodes wait for an operator's consent to start from empty or copied data directories. */
+  | { readonly code: "awaitingConsent"; readonly action: "bootstrap" | "resume" }
   /** Restored nodes are waiting for members that may be permanently lost. */
   | {
     readonly code: "restoredNodesWaiting";
@@ -54,6 +56,8 @@ export function defaultClusterAdvice(notice: ClusterNotice): string {
       return "add it as a member";
     case "membersMoved":
       return "start a quorum of nodes at their registered addresses, then update the addresses one at a time";
+    case "awaitingConsent":
+      return `call ${notice.action}() on one node`;
     case "restoredNodesWaiting":
       return `adopt ${nodeList(notice.restored)} to continue without ${
         pluralize(notice.unreachable.length, "it", "them")

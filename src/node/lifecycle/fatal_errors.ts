@@ -4,6 +4,7 @@
  * @module
  */
 import { DraftyError } from "../../../packraft/mod.ts";
+import type { RaftEvent } from "../../raft/mod.ts";
 import { type Cluster, formatClusterName } from "../../replica/mod.ts";
 import {
   CorruptLogError,
@@ -19,13 +20,21 @@ export function toNodeExit(cause: unknown): NodeExit {
   return { reason: error.message, error };
 }
 
-/** @param unusableVoters the other voters, if any, that cannot help this node rejoin */
 export function cannotRejoinError(
   { node, dataDirectory }: NodeOptions,
   { damage, missingSegment }: RecoveryReport,
-  unusableVoters: readonly number[],
+  { without: unusableVoters, isSuperseded }: Extract<RaftEvent, { kind: "rejoinImpossible" }>,
 ): Error {
   if (damage !== undefined) return new CorruptLogError(damage, dataDirectory, node);
+  if (isSuperseded && missingSegment === undefined) {
+    return new DataDirectoryError(
+      dataDirectory,
+      `node ${node} has been readmitted on another data directory since it last ran on ${dataDirectory}, and ` +
+        "too few nodes are intact to go on without it; check the data path and the mounts, and look for that " +
+        "directory, which may hold the only copy of a write",
+      "supersededDirectory",
+    );
+  }
   if (missingSegment !== undefined && unusableVoters.length === 0) {
     return new DataDirectoryError(
       dataDirectory,
@@ -82,7 +91,8 @@ export function foreignClusterError(
   return new IdentityError(
     `data directory ${dataDirectory} belongs to ${formatClusterName(own)}, ` +
       `but the nodes in ${config.source} belong to ${formatClusterName(theirs)}; ` +
-      "use the matching configuration, or use another data directory and keep this one (it may be the only copy)",
+      "check the data path and the mounts on those nodes, which may have formed a new cluster on empty " +
+      "directories, and then the configuration; keep every directory, since each may hold the only copy of a write",
     "foreignCluster",
   );
 }

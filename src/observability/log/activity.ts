@@ -175,6 +175,7 @@ const TRACKED_EVENTS: ReadonlySet<ReplicaEvent["kind"]> = new Set([
   "sendingSnapshot",
   "writeBlock",
   "rejoinWaiting",
+  "awaitingConsent",
   "rejoined",
   "notRegistered",
   "unknownPeers",

@@ -121,6 +121,7 @@ export function politeRequest(request: ClientRequest): string {
     case "SnapshotRequest":
     case "MembersRequest":
     case "ChangeMembersRequest":
+    case "ConsentRequest":
     case "ConsoleRequest":
       return `Please: ${formatClientRequest(request)}`;
   }
@@ -155,6 +156,7 @@ export function politeResponse(response: ClientResponse): string {
     case "QueryResponse":
     case "MembersResponse":
     case "SnapshotResponse":
+    case "ConsentResponse":
     case "ConsoleResponse":
       return `Here you are: ${formatClientResponse(response)}.`;
   }

@@ -111,6 +111,8 @@ export function formatClientRequest(request: ClientRequest): string {
     }
     case "TransferRequest":
       return request.to === 0 ? "transfer leadership" : `transfer leadership to node ${request.to}`;
+    case "ConsentRequest":
+      return `consent to question ${request.questionId}`;
     case "ForwardRequest":
       return `forward the connection to node ${request.node}`;
     case "HelloRequest": {
@@ -199,6 +201,8 @@ export function formatClientResponse(response: ClientResponse): string {
       return `members as of entry ${response.index}: ${nodeList(response.members.map(({ id }) => id))}`;
     case "TransferResponse":
       return `leadership transferred to node ${response.leader}`;
+    case "ConsentResponse":
+      return response.isAccepted ? "consent accepted" : "no such question";
     case "ConsoleResponse":
       return `${response.text.split("\n").length - 1} lines of console output`;
     case "SubmitResponse":
@@ -305,6 +309,12 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return `${formatRejoinCause(event.diskState)}; contacting all peers, waiting for ${
         nodeList(event.unreachable)
       }`;
+    case "awaitingConsent":
+      return event.action === "bootstrap"
+        ? "has no data, nor has any peer that responded, and waits for consent to start a new cluster; if this " +
+          "cluster has run before, check the data path and the mounts on every node; if it is new"
+        : "has a copied data directory, and waits for consent to resume without any write after entry " +
+          `${event.index}; check the data path and the mounts on every node; if the copies are the newest data`;
     case "rejoined":
       return event.term === 0
         ? "is bootstrapping a new cluster"

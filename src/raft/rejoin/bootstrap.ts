@@ -2,9 +2,10 @@
  * Cluster bootstrap. A server with an empty disk bootstraps once all other voters report that they have no
  * prior state. `isNewCluster` forces bootstrap by assuming the same of unreachable voters.
  *
- * Either conclusion can be wrong. Suppose that nodes 1 and 3 have committed entry 90, which node 2 lacks, and
- * all three then start without their volumes. Node 3 bootstraps. Node 2 returns with its real directory. If
- * node 3 voted for it, entry 90 would be lost.
+ * Either conclusion can be wrong, so the server may first wait for an operator's consent (`consent.ts`).
+ * Without that gate, suppose that nodes 1 and 3 have committed entry 90, which node 2 lacks, and all three
+ * then start without their volumes. Node 3 bootstraps. Node 2 returns with its real directory. If node 3
+ * voted for it, entry 90 would be lost.
  *
  * The cluster uid exposes the mistake. The first leader logs it, and a server sends it with every message
  * once it knows that entry to be committed. There are three safeguards:
@@ -20,6 +21,7 @@
  *
  * @module
  */
+import { passesGate } from "./consent.ts";
 import { FOREIGN_NODE_NOTICE } from "./incarnations.ts";
 import { becomeRejoining, emitOnce, hasWaited, haveResponded, rejoin } from "./rejoin_role.ts";
 import type { Rejoining } from "../role.ts";
@@ -29,7 +31,8 @@ import { createRoleReason } from "../role_reasons.ts";
 
 /**
  * Starts with an empty log if every peer that has responded is empty too, or has only just bootstrapped. A
- * server that knows of a cluster uid emits `bootstrapRefused` instead. Returns whether it did either.
+ * server that knows of a cluster uid emits `bootstrapRefused` instead. Returns whether it did either, or
+ * only waits for consent.
  */
 export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllResponded: boolean): boolean {
   const { isNewCluster: isForced = false, expectedUid = "" } = state.options;
@@ -46,6 +49,7 @@ export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllRespo
   if (!haveAllResponded && !(isForced && hasWaited(state, role) && haveResponded(role, role.contactedBy))) {
     return false;
   }
+  if (!passesGate(state, role, "bootstrap")) return true;
   if (!haveAllResponded) state.suspicion = { kind: "forcedBootstrap", firstVoteTerm: 0 };
   rejoin(state, 0, createRoleReason(haveAllResponded ? "allNodesNew" : "bootstrapForced"));
   return true;

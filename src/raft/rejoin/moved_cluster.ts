@@ -10,9 +10,12 @@
  * directory from an earlier incarnation is handled the same way and continues as the latest known
  * incarnation.
  *
+ * All the copies may be old, so accepting the files may first need an operator's consent (`consent.ts`).
+ *
  * @module
  */
 import { isNewer, voterIds } from "../membership/configurations.ts";
+import { passesGate } from "./consent.ts";
 import {
   becomeRejoining,
   emitOnce,
@@ -47,9 +50,11 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   if (!possibleConfigurations(role).some((one) => voterIds(one).includes(state.id))) return;
   if (!havePossibleVotersResponded(state, role)) return;
   const own = { index: state.log.lastIndex, term: state.log.lastTerm };
-  const furthest = votersToQuery(state, role).filter((node) => hasUsableLog(state, role, node))
-    .flatMap((node) => reportedLogEnd(role.responses.get(node)))
-    .reduce((a, b) => isNewer(b, a) ? b : a, own);
+  const peers = votersToQuery(state, role);
+  const logEnds = peers.map((node) =>
+    hasUsableLog(state, role, node) ? reportedLogEnd(role.responses.get(node)) : []
+  );
+  const furthest = logEnds.flat().reduce((a, b) => isNewer(b, a) ? b : a, own);
   // Don't resume if a peer has committed an entry beyond `furthest`, the end of the most up-to-date voter's
   // log. That peer is a learner or removed node, which cannot be elected but may have the entry's only copy.
   const better = [...role.responses].filter(([, response]) => hasNewerCommit(response, furthest)).map((
@@ -64,6 +69,8 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   const responses = [...role.responses.values()];
   const newestTerm = Math.max(state.currentTerm, state.log.lastTerm, ...responses.map(({ term }) => term));
   if (state.isCounterExhausted(newestTerm)) return;
+  // A sole voter does not ask: as with any single server, its files are whatever the operator put there.
+  if (peers.length > 0 && !passesGate(state, role, "resume", [own, peers, logEnds], furthest)) return;
   const reason = furthest === own
     ? createRoleReason("movedWithNewestLog")
     : createRoleReason("movedWithOlderLog", furthest.index);

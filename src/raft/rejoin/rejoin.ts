@@ -318,6 +318,7 @@ function trackDuplicate(
 
 /** Completes the rejoin without a leader if none can be elected. */
 function maybeRejoin(state: ServerState, role: Rejoining): void {
+  role.isAwaitingConsent = false; // until `passesGate` is reached again
   const configurations = possibleConfigurations(role);
   if (!configurations.some((one) => findMember(one, state.id) !== undefined)) {
     const members = role.committed.members.map(({ id }) => id);
@@ -404,7 +405,17 @@ function maybeGiveUp(state: ServerState, role: Rejoining, queried: readonly Node
   // outdated, and that leader either has a quorum or will soon step down.
   if (role.responses.values().some(({ readRound }) => readRound > 0)) return;
   const without = queried.filter((node) => !hasUsableLog(state, role, node));
-  emitOnce(state, role, { kind: "rejoinImpossible", diskState: role.diskState, without });
+  const isSuperseded = role.diskState !== "empty" && possibleConfigurations(role).some((one) => {
+    const own = findMember(one, state.id);
+    return own !== undefined && own.incarnation > state.incarnation && own.admission !== role.round;
+  });
+  const { diskState } = role;
+  emitOnce(state, role, {
+    kind: "rejoinImpossible",
+    diskState,
+    without,
+    ...isSuperseded && { isSuperseded },
+  });
 }
 
 /** Becomes a follower in the incarnation that `leader` has committed. */

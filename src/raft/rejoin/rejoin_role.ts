@@ -19,7 +19,7 @@ export function becomeRejoining(
 ): void {
   // `round` is a random nonce, so that responses to earlier rejoin attempts cannot be mistaken for current
   // ones.
-  const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
+  const round = createNonce(state);
   state.duplicateIds.recordRequest(round);
   state.outbox.dropDeferred();
   setRole(state, {
@@ -36,8 +36,15 @@ export function becomeRejoining(
     retryDueMs: state.nowMs,
     duplicate: undefined,
     noQuorumSinceMs: undefined,
+    question: undefined,
+    isAwaitingConsent: false,
     emitted: new Map(),
   }, reason);
+}
+
+/** Returns a random positive integer below 2^48. */
+export function createNonce(state: ServerState): number {
+  return 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
 }
 
 /** The configurations that may be in effect: the latest known to be committed, and any newer ones. */

@@ -16,6 +16,7 @@ export type ClusterRequest = Exclude<
       | "PingRequest"
       | "StatusRequest"
       | "SnapshotRequest"
+      | "ConsentRequest"
       | "ConsoleRequest"
       | "SubscribeRequest"
       | "UnsubscribeRequest";

@@ -66,6 +66,11 @@ export class Requests<Requester> {
             this.#state.raft.committedConfiguration,
           ),
         ]);
+      case "ConsentRequest": {
+        const isAccepted = this.#state.raft.view().question?.id === request.questionId;
+        if (isAccepted) this.#state.raft.step({ kind: "consent", id: request.questionId });
+        return this.#state.respond(requester, [{ type: "ConsentResponse", isAccepted }]);
+      }
       case "ConsoleRequest":
         // A node with a console handles these requests before they get here.
         return this.#state.respond(requester, [noConsole()]);

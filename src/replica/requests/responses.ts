@@ -146,7 +146,7 @@ export function notLeader(
 function bootstrapping({ roleState }: RaftView): ClientResponse | undefined {
   if (roleState.name !== "rejoining" || roleState.diskState !== "empty") return undefined;
   if (roleState.responses.values().some(({ term }) => term > 0)) return undefined;
-  const message = "this node has no data yet; a new cluster waits for all its members to start";
+  const message = "this node has no data, and waits for its peers or for the cluster to be bootstrapped";
   return error("noLeader", "notDone", RETRY_AFTER_MS, message, "bootstrapping");
 }
 
