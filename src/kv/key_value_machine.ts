@@ -290,8 +290,8 @@ export class KeyValueMachine implements StateMachine {
    * Advances every history past the revisions that the original cluster may have used after this state.
    * Called when a restore or recovery starts a new cluster from this state, at log index `index`.
    */
-  skipLostRevisions(index: number): void {
-    this.#state.histories.skipLostRevisions(this.versionAt(index));
+  skipLostRevisions(index: number, count: number): void {
+    this.#state.histories.skipLostRevisions(this.versionAt(index), count);
     this.#state.lastBackupMs = 0; // the new cluster needs a backup of its own
   }
 

@@ -70,9 +70,9 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return super.apply(...args);
   }
 
-  override continueAfter(configuration: Configuration): void {
-    super.continueAfter(configuration);
-    this.machine.skipLostRevisions(configuration.index);
+  override continueAfter(configuration: Configuration, skippedEntries: number): void {
+    super.continueAfter(configuration, skippedEntries);
+    this.machine.skipLostRevisions(configuration.index, skippedEntries);
   }
 
   protected override verifyMachine(): readonly string[] {

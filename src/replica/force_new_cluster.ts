@@ -4,8 +4,8 @@
  * The lost nodes may have held acknowledged writes that never reached this one, so the result must not be
  * mistaken for the old cluster:
  * - It gets a new uid, so the old cluster's nodes, directories and clients are rejected.
- * - Its log resumes {@linkcode SKIPPED_ENTRIES} after the last local entry, beyond anything that the old
- *   cluster can have written. Versions and fencing tokens are therefore never reused.
+ * - Its log resumes beyond anything that the old cluster can have written since the last local entry. Given a
+ *   correct clock, versions and fencing tokens are therefore never reused.
  *
  * All local entries are kept, even those not known to be committed, because any of them may have been
  * acknowledged.
@@ -32,10 +32,17 @@ import {
 } from "../storage/mod.ts";
 
 /**
- * How many log indexes a recovered cluster skips, so that it reuses no version of the lost cluster. It is
- * more entries than a node can plausibly lag behind its cluster.
+ * A new cluster skips `RESTORE_VERSION_MARGIN` log indexes, plus this many per ms since the last entry.
+ * That is more than a cluster writes, so a second restore of one backup also starts beyond the first one.
  */
-export const SKIPPED_ENTRIES = RESTORE_VERSION_MARGIN;
+const SKIPPED_ENTRIES_PER_MS = 250;
+/** The limit on that skip, reached after four years. A wrong clock must not use up the 2^48 versions. */
+const MAX_SKIPPED_ENTRIES = 2 ** 45;
+
+/** The time from `writtenMs` to `nowMs`, or 0 if `writtenMs` is unknown (0) or in the future. */
+export function measureAgeMs(writtenMs: number, nowMs: number): number {
+  return writtenMs === 0 ? 0 : Math.max(0, Math.floor(nowMs - writtenMs));
+}
 
 /** The contents of the surviving node's data directory. */
 export interface Survivor {
@@ -76,12 +83,16 @@ export interface ClusterSource extends Omit<Survivor, "inspection"> {
   readonly inspection: { readonly lastIndex: number; readonly hardState: { readonly currentTerm: number } };
   /** Whether to take the node's address from its configuration file even if the log records one. */
   readonly isRelocated?: boolean;
+  /** The Unix time of the last entry in ms. Defaults to the time of `store`. */
+  readonly lastEntryMs?: number;
 }
 
 export interface NewClusterOptions {
   /** 32 hex digits, unique to the new cluster. */
   readonly clusterUid: string;
   readonly generateId: () => Uint8Array;
+  /** The current Unix time in ms. */
+  readonly nowMs: number;
   /** Progress callback, called after each snapshot page. */
   readonly onPage?: (writtenBytes: number) => void;
 }
@@ -95,16 +106,18 @@ export interface NewClusterOptions {
 export function writeNewCluster(
   fileSystem: FileSystem,
   path: string,
-  { inspection, clusterId, node, store, isRelocated }: ClusterSource,
-  { clusterUid, generateId, onPage }: NewClusterOptions,
+  { inspection, clusterId, node, store, isRelocated, lastEntryMs = store.time.timeMs }: ClusterSource,
+  { clusterUid, generateId, nowMs, onPage }: NewClusterOptions,
 ): number {
+  const ageMs = measureAgeMs(lastEntryMs, nowMs);
+  const skipped = Math.min(RESTORE_VERSION_MARGIN + ageMs * SKIPPED_ENTRIES_PER_MS, MAX_SKIPPED_ENTRIES);
   const configuration = singleNodeConfiguration(store.configuration, node, {
-    index: inspection.lastIndex + SKIPPED_ENTRIES,
+    index: inspection.lastIndex + skipped,
     term: inspection.hardState.currentTerm + 1,
     clusterUid,
   });
   const { index, term } = configuration;
-  store.continueAfter(isRelocated ? { ...configuration, hasAddresses: false } : configuration);
+  store.continueAfter(isRelocated ? { ...configuration, hasAddresses: false } : configuration, skipped);
   const emptyState = { machineName: store.machineName, restore: () => {} };
   const directory = DataDirectory.open(fileSystem, path, { clusterId, node }, { generateId }, emptyState);
   try {
@@ -216,7 +229,7 @@ function scanLeftover(fileSystem: FileSystem, path: string): DirectoryScan {
     const scan = scanDirectory(fileSystem, path);
     const { segments, snapshots, unknown } = scan;
     const hasExpectedFiles = unknown.length === 0 && segments.every(({ sequence }) => sequence === 1) &&
-      snapshots.every(({ index }) => index > SKIPPED_ENTRIES);
+      snapshots.every(({ index }) => index > RESTORE_VERSION_MARGIN);
     const log = hasExpectedFiles ? recoverLog(fileSystem, path, segments, NO_POSITION, false) : undefined;
     if (log?.entries.length === 0 && log.damage === undefined) return scan;
   }

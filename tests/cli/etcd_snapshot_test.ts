@@ -48,6 +48,7 @@ testOnLoopback(
     Deno.mkdirSync(`${folder}/default.etcd/member/snap`, { recursive: true });
     await check("etcd's directory", "check", `${folder}/default.etcd`);
     Deno.writeFileSync(path, file);
+    Deno.utimeSync(path, 1, 1); // so old that the skip is at its limit, 2^45
     await check("check", "check", path, "--json");
     await check("restore", "restore", path, directory, "--config", config);
 

@@ -1,5 +1,5 @@
 /** Databases with history on real nodes with tokens, through every operation that rebuilds a node's state. */
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertGreater, assertMatch, assertRejects } from "@std/assert";
 import { MAX_VALUE_BYTES, RESTORE_VERSION_MARGIN } from "../../../packraft/mod.ts";
 import {
   type Client,
@@ -59,13 +59,10 @@ async function assertRetained(db: Client, key: string | string[]): Promise<void>
 /** @param last the last revision that the new cluster inherited, which set the key to `text` */
 async function assertAdvanced(db: Client, key: string | string[], last: number, text: string): Promise<void> {
   const { history } = db;
-  const first = last + RESTORE_VERSION_MARGIN;
   const status = await history.status();
-  assertEquals([status?.revision, status?.compactedRevision, status?.retention.maxRevisions], [
-    first,
-    first,
-    500,
-  ]);
+  const first = status!.revision;
+  assertGreater(first, last + RESTORE_VERSION_MARGIN);
+  assertEquals([status?.compactedRevision, status?.retention.maxRevisions], [first, 500]);
   // A client of the old cluster may have seen later revisions too.
   for (const revision of [2, last, last + 1]) {
     await assertRejects(() => db.get(key, { at: { revision } }), CompactedError);
@@ -186,8 +183,8 @@ testOnProcesses("history works with tokens, restarts, snapshots, recover, restor
   await forEachDatabase(restored, (db, key) => assertAdvanced(db, key, 4, "c"));
 
   await cli("import", `${directory}/export`);
-  const afterRevision = RESTORE_VERSION_MARGIN + 5;
   await forEachDatabase(restored, async (db, key) => {
+    const afterRevision = (await db.history.status())!.compactedRevision + 1;
     assertEquals(await take(watchAfter(db, afterRevision, key), 1), [[afterRevision + 1, "new", "d"]]);
   });
   assertEquals(cluster.unexpectedExits, []);

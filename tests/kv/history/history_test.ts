@@ -299,7 +299,7 @@ Deno.test("a recovered cluster skips revisions and compacts its history", async 
   await store.etcd.put({ key });
   const recovered = new Store();
   recovered.machine.restore(store.machine.snapshot());
-  recovered.continueAfter({ ...NO_CONFIGURATION, index: RESTORE_VERSION_MARGIN });
+  recovered.continueAfter({ ...NO_CONFIGURATION, index: RESTORE_VERSION_MARGIN }, RESTORE_VERSION_MARGIN);
   store.machine.restore(recovered.machine.snapshot());
   const { revision, kvs } = await store.etcd.range({ key });
   assertEquals([revision, kvs[0]?.modRevision], [2 + RESTORE_VERSION_MARGIN, 2]);

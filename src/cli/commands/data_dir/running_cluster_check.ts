@@ -7,16 +7,17 @@
  * Suppose instead that the operator restores on every node, as is usual with etcd. That would make three
  * clusters.
  *
- * A restore is also the last resort after a disaster, when nothing else may work. So only a leader of the
- * backup's own cluster prevents it, and every failure to find out is a warning.
+ * A restore is also the last resort after a disaster, when nothing else may work. So it is prevented only by
+ * a running node that is or may be of the backup's cluster. A node that does not respond is just a warning.
  *
  * @module
  */
 import { DraftyError } from "../../../../packraft/mod.ts";
 import {
+  ClusterPoller,
   type ClusterReports,
-  fetchClusterReports,
   formatMissingNode,
+  isRejection,
   MAX_WAIT_MS,
   type NodeReport,
 } from "../../../diagnostics/mod.ts";
@@ -24,7 +25,7 @@ import { joinWithAnd, nodeList } from "../../../text/mod.ts";
 import { CommandError } from "../../errors.ts";
 import type { ClientArguments } from "../../options.ts";
 import { resolveTargets } from "../client/connection.ts";
-import { loadCredentials } from "../client/credentials.ts";
+import { type Credentials, loadCredentials } from "../client/credentials.ts";
 
 const WAYS_ON =
   "to repair only this node, start it with an empty directory, and it resyncs from the others; " +
@@ -32,12 +33,12 @@ const WAYS_ON =
 
 /**
  * Checks that the backup's cluster is not running, by asking the configured nodes for their status. Returns a
- * warning even if no leader is found, since a node that does not respond may still be running. For an etcd
+ * warning even if no node is found, since a node that does not respond may still be running. For an etcd
  * snapshot, warns only if a node already leads a cluster.
  *
  * @param uid of the backup's cluster; undefined for an etcd snapshot
  * @param path the directory to restore into
- * @throws {CommandError} if the cluster with this UID has a leader
+ * @throws {CommandError} if a node has this UID, or is running but does not tell its UID
  */
 export async function checkRunningNodes(
   uid: string | undefined,
@@ -46,28 +47,38 @@ export async function checkRunningNodes(
 ): Promise<string | undefined> {
   let cluster: ClusterReports;
   try {
-    const { targets, platform, insecure } = resolveTargets(args, undefined);
-    cluster = await fetchClusterReports(targets, {
-      ...loadCredentials(args),
-      platform,
-      insecure,
-      timeoutMs: MAX_WAIT_MS,
-    });
+    // If the token cannot be read or sent, a rejection still shows that a node is running.
+    cluster = await pollNodes(args, loadCredentials).catch(() => pollNodes(args, () => ({})));
   } catch (error) {
     if (!(error instanceof DraftyError)) throw error;
     return uid === undefined ? undefined : formatWarning(error.message);
   }
-  const leaders = cluster.reports.filter(({ role }) => role === "leader");
-  const own = leaders.find(({ clusterUid }) => clusterUid === uid);
-  if (own !== undefined) {
-    throw new CommandError(
-      "clusterRunning",
-      `the backup's cluster (uid ${uid}) is running with node ${own.node} as its leader, and restoring would ` +
-        `create a second cluster beside it; ${WAYS_ON}`,
-    );
+  const own = cluster.reports.filter(({ clusterUid }) => clusterUid === uid).map(({ node }) => node);
+  if (own.length > 0) refuse(`the backup's cluster (uid ${uid}) is running on ${nodeList(own)}`);
+  const rejecting = cluster.unreachable.filter(({ cause }) => isRejection(cause) || cause === "untrusted");
+  if (rejecting.length > 0) {
+    refuse(`a cluster is running at ${joinWithAnd(rejecting.map(formatMissingNode))}`);
   }
-  if (leaders[0] !== undefined) return formatOtherCluster(leaders[0], path);
-  return uid === undefined ? undefined : formatWarning(describeFindings(cluster, uid));
+  const leader = cluster.reports.find(({ role }) => role === "leader");
+  if (leader !== undefined) return formatOtherCluster(leader, path);
+  return uid === undefined ? undefined : formatWarning(describeFindings(cluster));
+}
+
+async function pollNodes(
+  args: ClientArguments,
+  load: (args: ClientArguments) => Credentials,
+): Promise<ClusterReports> {
+  const { targets, platform, insecure } = resolveTargets(args, undefined);
+  using poller = new ClusterPoller(targets, { ...load(args), platform, insecure, timeoutMs: MAX_WAIT_MS });
+  return await poller.poll();
+}
+
+function refuse(finding: string): never {
+  throw new CommandError(
+    "clusterRunning",
+    `${finding}, and restoring would create a second cluster beside it; ${WAYS_ON}; if a second cluster is ` +
+      "what you want, pass --ignore-running",
+  );
 }
 
 function formatOtherCluster({ node, clusterUid }: NodeReport, path: string): string {
@@ -76,11 +87,9 @@ function formatOtherCluster({ node, clusterUid }: NodeReport, path: string): str
     "drafty member add for this node, and start it with an empty directory and --join";
 }
 
-function describeFindings({ reports, unreachable }: ClusterReports, uid: string): string {
-  const own = reports.filter(({ clusterUid }) => clusterUid === uid).map(({ node }) => node);
-  const others = reports.filter(({ clusterUid }) => clusterUid !== uid).map(({ node }) => node);
+function describeFindings({ reports, unreachable }: ClusterReports): string {
+  const others = reports.map(({ node }) => node);
   const findings: string[] = [];
-  if (own.length > 0) findings.push(`found no leader, but ${nodeList(own)} still running`);
   if (others.length > 0) findings.push(`found ${nodeList(others)} running with another uid or none`);
   if (unreachable.length > 0) {
     findings.push(`no status from ${joinWithAnd(unreachable.map(formatMissingNode))}`);

@@ -1,5 +1,5 @@
 /** `drafty restore` beside the cluster that its backup came from. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertGreater, assertMatch } from "@std/assert";
 import { existsSync } from "node:fs";
 import { formatNodeTables } from "../../../../src/cli/commands/demo/local_addresses.ts";
 import { writeTokens } from "../../../support/api/token_files.ts";
@@ -19,7 +19,7 @@ key = "{directory}/tls/node-{node}.key"
 `;
 const BOTH_WAYS = /start it with an empty directory.*stop all old nodes/;
 
-testOnLoopback("restore refuses only if it finds a leader of the backup's cluster", async () => {
+testOnLoopback("restore refuses beside a node that is or may be of the backup's cluster", async () => {
   await using cluster = new InProcessCluster(2, { settings: SETTINGS });
   const { directory } = cluster;
   const files = new TlsFiles(directory);
@@ -43,22 +43,31 @@ testOnLoopback("restore refuses only if it finds a leader of the backup's cluste
     assertMatch(err, finding);
     assertMatch(err, BOTH_WAYS);
   };
+  const assertRefuses = async (finding: RegExp, ...flags: string[]) => {
+    const { exitCode, err } = await restore("running/1", ...flags);
+    assertEquals([exitCode, existsSync(`${directory}/running`)], [1, false], err);
+    assertMatch(err, finding);
+    assertMatch(err, BOTH_WAYS);
+  };
   await cluster.startAll();
   assertEquals(
     (await run("backup", `${directory}/backup`, ...config, ...token, "--timeout", "1m")).exitCode,
     0,
   );
 
-  const refused = await restore("running/1", ...config, ...token);
-  assertEquals([refused.exitCode, existsSync(`${directory}/running`)], [1, false], refused.err);
-  assertMatch(refused.err, BOTH_WAYS);
-  await assertWarns(/authentication failed/, "without-credentials/1", ...config);
+  await assertRefuses(/is running on nodes? [12]/, ...config, ...token);
+  await assertRefuses(/rejects the token/, ...config);
+  await assertRefuses(/rejects the token/, ...config, "--token-file", `${directory}/missing`);
+  const restoreAnyway = async (target: string) =>
+    JSON.parse((await restore(target, ...config, "--ignore-running", "--json")).out).index;
+  const firstIndex = await restoreAnyway("first/1");
+  await new Promise((resolve) => setTimeout(resolve, 100));
+  assertGreater(await restoreAnyway("second/1"), firstIndex + 20_000, "the skip grows with the backup's age");
   await assertWarns(/missing\.toml/, "without-configuration/1", "--config", `${directory}/missing.toml`);
 
   for (const node of [1, 2]) await cluster.stop(node);
   await assertWarns(/no status from/, "stopped/1", ...config);
 
-  await cluster.start(2);
   await cluster.start(1, { dataDirectory: `${directory}/stopped/1` });
   await run("status", "--node", "1", "--wait", "leader", ...config, ...token, "--timeout", "1m");
   const again = await restore("again/2", ...config, ...token);
@@ -66,5 +75,6 @@ testOnLoopback("restore refuses only if it finds a leader of the backup's cluste
   assertMatch(again.err, /node 1 already leads another cluster.*start it with an empty directory/);
 
   await cluster.stop(1);
-  await assertWarns(/no leader, but node 2 still running/, "leaderless/1", ...config, ...token);
+  await cluster.start(2);
+  await assertRefuses(/is running on node 2/, ...config, ...token);
 });

@@ -27,7 +27,7 @@ function writeCorruptedDirectory(path: string): void {
     yield* corruptValue(snapshotPages());
   };
   const inspection = { lastIndex: store.lastApplied, hardState: { currentTerm: 2 } };
-  const options = { ...CLUSTER, generateId: () => new Uint8Array(16).fill(7) };
+  const options = { ...CLUSTER, generateId: () => new Uint8Array(16).fill(7), nowMs: 0 };
   writeNewCluster(new DenoFileSystem(), path, { ...CLUSTER, inspection, store }, options);
 }
 
