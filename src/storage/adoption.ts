@@ -11,12 +11,26 @@ import type { FileSystem } from "./file_system.ts";
 import { runSync } from "./disk_task.ts";
 
 /**
+ * How many terms an adopted directory skips: a fixed number, plus one per interval of its age. That is more
+ * elections than the original cluster can have held. Raft takes two entries with the same index and term to
+ * be equal, so in a reused term, a node with the lost writes would not notice that it is contradicted.
+ */
+const SKIPPED_TERMS = 10_000;
+const TERM_INTERVAL_MS = 100;
+
+/**
  * Durably binds the files to their current location, so that they no longer count as a copy.
  *
+ * @param ageMs the time since the directory was last written
  * @throws DataDirectoryError, IdentityError, StorageIoError, StorageBlockedError; the directory then
  * still counts as a copy
  */
-export function adoptDirectory(fileSystem: FileSystem, path: string, identity: DirectoryIdentity): void {
+export function adoptDirectory(
+  fileSystem: FileSystem,
+  path: string,
+  identity: DirectoryIdentity,
+  ageMs = 0,
+): void {
   const state = { restore: (pages: Iterable<Uint8Array>) => [...pages].length };
   const directory = DataDirectory.open(fileSystem, path, identity, { generateId: noId }, state);
   try {
@@ -29,7 +43,10 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
     // `suspicion` that the disk was rolled back: the operator asserts only that no newer files survive, not
     // that the node has lost nothing.
     const { requiredLogEnd: _, ...trusted } = hardState;
-    runSync(directory.append({ sequence: 1, hardState: trusted, entries: [] }));
+    const currentTerm = hardState.currentTerm + SKIPPED_TERMS + Math.floor(ageMs / TERM_INTERVAL_MS);
+    runSync(
+      directory.append({ sequence: 1, hardState: { ...trusted, currentTerm, votedFor: 0 }, entries: [] }),
+    );
     runSync(directory.sync());
   } finally {
     directory.close();

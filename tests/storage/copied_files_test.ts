@@ -57,7 +57,12 @@ for (const [name, [target, diskState, start]] of Object.entries(STARTS)) {
     disk.faults.loseNameChange = target === "copy" ? 1 : 0; // or the crash would undo an overwrite in place
     disk.crash();
     const opened = open(disk, {}, target);
-    assertEquals([describeOpened(opened), opened.storage.recovered.diskState], [describe(state), diskState]);
+    // Adoption moves to a term that the original cluster cannot have used.
+    const expected = describe(state).replace(
+      "term 1 vote 2",
+      name.startsWith("adopting") ? "term 10001 vote 0" : "$&",
+    );
+    assertEquals([describeOpened(opened), opened.storage.recovered.diskState], [expected, diskState]);
   });
 }
 
