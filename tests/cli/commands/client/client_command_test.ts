@@ -404,3 +404,59 @@ netTest("member transfer retries transient failures a few times, and only with a
     assertMatch(out + err, output);
   }
 });
+
+netTest("member remove asks the other members if the only known node exits", async (removed) => {
+  const other = new FakeServer(leader);
+  const list = (index: number, ...servers: FakeServer[]): ClientResponse => ({
+    type: "MembersResponse",
+    ...{ index, term: 1, leader: 1, clusterId: "drafty", clusterUid: "ab".repeat(16), hasAddresses: true },
+    members: servers.map(({ address: { host, port } }, at) => (
+      {
+        id: 2 - at,
+        host,
+        peerPort: 1,
+        clientPort: port,
+        role: "voter",
+        incarnation: 0,
+        admission: 0,
+      } as const
+    )).reverse(),
+  });
+  const hello = { type: "HelloResponse", node: 1, clusterId: "drafty", clusterUid: "ab".repeat(16) } as const;
+  removed.handler = ({ type }) => {
+    if (type !== "ChangeMembersRequest") return type === "HelloRequest" ? hello : list(2, other, removed);
+    removed.handler = () => "close";
+    return "close";
+  };
+  other.handler = ({ type }) => {
+    if (type === "ChangeMembersRequest") {
+      return errorResponse("failedPrecondition", { reason: "membersChanged" });
+    }
+    return type === "HelloRequest" ? hello : list(3, other);
+  };
+  try {
+    const { exitCode, out, err } = await client(removed, "member", "remove", "1", "--json");
+    assertEquals(exitCode, 0, err);
+    assertEquals(JSON.parse(out).length, 1);
+  } finally {
+    await other.stop();
+  }
+});
+
+netTest("member remove works with a token that may not be sent to the other members", async (server) => {
+  const member = { id: 2, host: "node2.invalid", peerPort: 1, clientPort: 2, incarnation: 0, admission: 0 };
+  const cluster = { clusterId: "drafty", clusterUid: "ab".repeat(16) };
+  server.handler = ({ type }) =>
+    type === "HelloRequest" ? { type: "HelloResponse", node: 1, ...cluster } : {
+      type: "MembersResponse",
+      ...{ index: 2, term: 1, leader: 2, hasAddresses: true, ...cluster },
+      members: [{ ...member, role: "voter" }],
+    };
+  const tokenFile = Deno.makeTempFileSync();
+  try {
+    Deno.writeTextFileSync(tokenFile, "secret");
+    successText(await client(server, "member", "remove", "1", "--token-file", tokenFile));
+  } finally {
+    Deno.removeSync(tokenFile);
+  }
+});
