@@ -136,12 +136,12 @@ export const MAX_LEASES_PER_OWNER = 196_608;
 /** Once the cluster has this many leases, only admins can create more. */
 export const MAX_NON_ADMIN_LEASES = 245_760;
 /**
- * How far a restore from a backup advances key versions. It is more than the original cluster can have
- * written since the backup, so that no version is issued twice.
+ * The least by which a restore or an import advances key versions, so that no version is issued twice. A
+ * restore adds more for the age of the backup.
  */
 export const RESTORE_VERSION_MARGIN = 4_294_967_296;
 /**
- * The highest version that the `advanceVersion` command accepts, 2^48. That allows 65,535 successive
+ * The highest version that the `advanceVersion` command accepts, 2^48. That leaves room for many
  * restores, and keeps the command from exhausting the versions.
  */
 export const MAX_ADVANCED_VERSION = 281_474_976_710_656;

@@ -199,6 +199,8 @@ export const STATUS_NUMBER_IDS = {
   lastEntryMs: 4,
   /** 1 if the node may bootstrap without hearing from every voter. */
   newCluster: 5,
+  /** 1 if the node has resumed from a copied directory since it started. */
+  resumed: 6,
 } as const;
 
 /** The values of the status number `question`, by position. */

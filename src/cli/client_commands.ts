@@ -18,6 +18,7 @@ export const CLIENT_COMMANDS: CommandTable = {
   "queue": () => import("./commands/queue/queue_commands.ts"),
   "status": () => import("./commands/cluster/status_command.ts"),
   "explain": () => import("./commands/cluster/explain_command.ts"),
+  "bootstrap resume": () => import("./commands/cluster/start_commands.ts"),
   "member members register deregister transfer ping snapshot": () =>
     import("./commands/cluster/member_commands.ts"),
   "backup": () => import("./commands/backup/backup_command.ts"),

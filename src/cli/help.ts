@@ -39,6 +39,7 @@ export const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>
   "Run a cluster": {
     "dev, serve": "run a local cluster without configuration; run a node",
     "status, explain": "show the cluster's health; diagnose it in plain English",
+    "bootstrap, resume": "start a new cluster; start one from copied directories",
     "init, config": "generate a configuration with credentials; show it",
     "member": "list and change the members, or transfer leadership",
     "token, cert": "manage access tokens and TLS certificates",

@@ -368,9 +368,10 @@ export class RpcClient {
     return expectResponse(response, "SnapshotResponse");
   }
 
-  /** Consents to a question in the status of the node that responds. Resolves to whether it was still open. */
-  async consent(questionId: number): Promise<boolean> {
-    const [response] = await this.#read({ type: "ConsentRequest", questionId });
+  /** Consents to a question in the status of the node that responds. Resolves to whether it was open. */
+  async consent(questionId: number, options?: CallOptions): Promise<boolean> {
+    validateOptions(options, CALL_OPTIONS);
+    const [response] = await this.#read({ type: "ConsentRequest", questionId }, options);
     return expectResponse(response, "ConsentResponse").isAccepted;
   }
 

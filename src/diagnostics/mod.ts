@@ -33,3 +33,4 @@ export { compareClocks } from "./explain/wall_clocks.ts";
 export { explainNotReady } from "./explain/readiness.ts";
 export type { ClusterAdviser } from "./explain/advice.ts";
 export { formatMissingNode } from "./explain/cluster_view.ts";
+export * from "./cluster_start.ts";

@@ -101,6 +101,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    */
   #roleReason = createRoleReason("started");
   #roleSinceMs: number;
+  /** Whether this process has accepted a copied directory without a leader. */
+  #hasResumed = false;
   /** The wake-up time set by the last flush; `Infinity` between `advance` and the next flush. */
   #dueMs = Infinity;
   /** The input of the last `advance`. */
@@ -347,6 +349,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       oldestWrite: this.#requests.writes.oldest,
       waitingWrites: this.#requests.writes.size,
       isNewCluster: options.raft.isNewCluster === true,
+      hasResumed: this.#hasResumed,
     });
   }
 
@@ -538,6 +541,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       if (event.kind !== "role") continue;
       this.#state.quotas.reset();
       this.#roleReason = event.reason;
+      this.#hasResumed ||= event.reason.code === "movedWithNewestLog" ||
+        event.reason.code === "movedWithOlderLog";
       this.#roleSinceMs = this.#raft.nowMs;
       if (event.from === "leader") this.#requests.writes.onLeadershipLost();
     }

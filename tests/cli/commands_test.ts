@@ -49,7 +49,7 @@ Deno.test("every command accepts its examples, and rejects every flag that it do
 });
 
 /** These need processes or a stopped node's files. Their own tests cover their options. */
-const NOT_RUN = /^(serve|dev|demo|bench|playground|console|client|adopt|recover|restore|log|check)$/;
+const NOT_RUN = /^(serve|dev|demo|bench|playground|console|client|adopt|resume|recover|restore|log|check)$/;
 /** DIR is a temporary directory. */
 const LINES =
   `history enable; history status; put k v; set k v; putrnd; get k; list k; increment n; touch k --ttl 1h

@@ -40,6 +40,7 @@ Deno.test("the CLI appends a hint to errors from lower layers", () => {
     [new CorruptLogError(DAMAGE, "data/2", 2), 5],
     [new DataDirectoryError("data/2", "does not exist", "unfinishedRecovery"), 4],
     [new DataDirectoryError("data/2", "lost durable state", "lostDurableState"), 4],
+    [new DataDirectoryError("data/2", "was readmitted elsewhere", "supersededDirectory"), 4],
     [new StorageIoError(new FileSystemError("io", "sync", "data/2/log", "EIO")), 6],
     [
       new StorageIoError(new FileSystemError("noSpace", "create", "data/2/log", "ENOSPC")),

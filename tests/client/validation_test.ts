@@ -33,6 +33,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     deregister: [1],
     move: [1, address],
     transfer: [1],
+    consent: [1],
     ping: [],
     status: [],
     snapshot: [],

@@ -57,6 +57,7 @@ http_port = 80
     source: "shop.toml",
     clusterId: "shop",
     expectedUid: undefined,
+    bootstrap: "manual",
     heartbeatMs: 50,
     electionTimeoutMs: { min: 300, max: 500 },
     lingerMs: 0,
@@ -253,4 +254,15 @@ Deno.test("a connection limit is suggested only for a misspelling of it", () => 
   const parse = (key: string) => () => parseClusterConfig(`[limits]\n${key} = 256\n${NODE_1}`, "f");
   assertThrows(parse("peer_connections"), ConfigError, "expected one of");
   assertThrows(parse("https_connections"), ConfigError, "did you mean http_connections?");
+});
+
+Deno.test("bootstrap is automatic by default only if every host is a loopback address", () => {
+  const parse = (host: string, setting = "") =>
+    parseClusterConfig(`[cluster]\n${setting}\n${NODE_1}${NODE_2.replace("127.0.0.1", host)}`, "f").bootstrap;
+  for (const host of ["127.0.0.2", "localhost", "::1"]) assertEquals(parse(host), "auto", host);
+  for (const host of ["10.0.0.2", "host2", "127.example.com"]) assertEquals(parse(host), "manual", host);
+  assertEquals([parse("host2", 'bootstrap = "auto"'), parse("::1", 'bootstrap = "manual"')], [
+    "auto",
+    "manual",
+  ]);
 });

@@ -114,6 +114,13 @@ export class ClusterPoller implements Disposable {
     return cluster;
   }
 
+  /** Consents to a node's question, by the route on which it responded to the latest poll. */
+  async consent(node: number, questionId: number): Promise<void> {
+    const { target, isForwarded } = this.#previous.find(({ report }) => report?.node === node) ?? {};
+    const route = target && (isForwarded ? this.#findForwardedRoute(target) : target.address);
+    if (route !== undefined) await this.#nodes.get(formatServerAddress(route))?.consent(questionId);
+  }
+
   /** The errors of the latest poll. */
   get errors(): ClientError[] {
     return this.#previous.flatMap(({ error }) => error ?? []);

@@ -7,8 +7,12 @@ import { hasRoleReason } from "../../raft/role_reasons.ts";
 import type { NodeReport } from "./cluster_reports.ts";
 import { type ClusterView, type LeaderClaim } from "./cluster_view.ts";
 import { describeRoleReason } from "./phrases.ts";
+import { findOpenQuestions, findQuestion, hasEmptyDisk } from "./questions.ts";
 import { formatCount, formatDuration, joinWithAnd, nodeList, pluralize } from "../../text/mod.ts";
 import { explainCandidate, explainMoved } from "./candidate_explanation.ts";
+
+/** The first thing to do about directories that are empty or old. */
+const CHECK_MOUNTS = "check the data path and the mounts on every node, and keep every directory";
 
 /** Explains a cluster in which no node reports itself as the current leader. */
 export function explainNoLeader(view: ClusterView): string[] {
@@ -17,7 +21,8 @@ export function explainNoLeader(view: ClusterView): string[] {
   const members = view.reports.filter(({ node }) => view.isMember(node));
   const candidates = members.filter(isCandidate);
   const pendingBootstrap = explainPendingBootstrap(view);
-  const noQuorum = pendingBootstrap ?? explainNoQuorum(view);
+  const consent = explainConsent(view);
+  const noQuorum = consent ?? pendingBootstrap ?? explainNoQuorum(view);
   // The nodes name a leader that sent no report. It may be running but unreachable from this host, or have
   // failed without its followers noticing yet.
   const isUncertain = claim !== undefined && view.findReport(claim.leader) === undefined;
@@ -27,7 +32,7 @@ export function explainNoLeader(view: ClusterView): string[] {
       ...isUncertain ? explainUnreachableLeader(view, claim) : explainDeposed(view, claim),
       ...noQuorum === undefined ? [] : [noQuorum],
     ];
-  const advice = [...adviseRestored(view), ...isUncertain ? [] : adviseSuperseded(view)];
+  const advice = consent ? [] : [...adviseRestored(view), ...isUncertain ? [] : adviseSuperseded(view)];
   const unreachable = missing.filter((node) => !isUncertain || node !== claim.leader);
   return [
     ...headline,
@@ -35,12 +40,13 @@ export function explainNoLeader(view: ClusterView): string[] {
     ...candidates.map((report) => explainCandidate(view, report)),
     ...explainMoved(view, candidates),
     // Explain the remaining members. Skip those that the lines above cover: candidates, nodes that named the
-    // leader, and empty nodes that are waiting to bootstrap.
+    // leader, and nodes that are waiting to bootstrap or resume.
     ...members.filter((report) => !isCandidate(report) && !claim?.by.includes(report))
       .filter((report) => pendingBootstrap === undefined || !hasEmptyDisk(report))
+      .filter((report) => consent === undefined || findQuestion(report) === undefined)
       .flatMap((report) => explainOther(view, report)),
-    ...advice.length > 0 || pendingBootstrap || !noQuorum ? advice : adviseNoQuorum(view),
-    ...isUncertain
+    ...advice.length > 0 || consent || pendingBootstrap || !noQuorum ? advice : adviseNoQuorum(view),
+    ...isUncertain || consent
       ? []
       : [`writes and linearizable reads wait for a leader; ${view.advise({ code: "onlyStaleReads" })}`],
   ];
@@ -100,12 +106,29 @@ export function explainPendingBootstrap(view: ClusterView): string | undefined {
   const reachable = view.reports.filter(({ node }) => view.isVoter(node));
   const unreachable = view.voters.filter((voter) => !reachable.some(({ node }) => node === voter));
   if (reachable.length === 0 || unreachable.length === 0 || !reachable.every(hasEmptyDisk)) return undefined;
-  const nodes = nodeList(reachable.map(({ node }) => node));
-  return pluralize(
-    reachable.length,
-    `${nodes} has an empty disk, and bootstrapping requires every voter: start ${nodeList(unreachable)}`,
-    `${nodes} have empty disks, and bootstrapping requires every voter: start ${nodeList(unreachable)}`,
-  );
+  return `${describeEmpty(reachable)}, bootstrapping requires every voter: start ${nodeList(unreachable)}`;
+}
+
+function describeEmpty(nodes: readonly { readonly node: number }[]): string {
+  const have = pluralize(nodes.length, "has an empty disk", "have empty disks");
+  return `${
+    nodeList(nodes.map(({ node }) => node))
+  } ${have}; if this cluster has run before, ${CHECK_MOUNTS}; ` +
+    "if it is new";
+}
+
+/** Explains that the nodes wait only for an operator's consent, or returns undefined if that is not so. */
+function explainConsent(view: ClusterView): string | undefined {
+  const questions = findOpenQuestions(view);
+  if (questions[0] === undefined) return undefined;
+  const { action, index } = questions[0];
+  const advice = view.advise({ code: "awaitingConsent", action });
+  if (action === "bootstrap") return `${describeEmpty(questions)}, ${advice}`;
+  const have = pluralize(questions.length, "has a copied data directory", "have copied data directories");
+  return `${
+    nodeList(questions.map(({ node }) => node))
+  } ${have}, so any write after entry ${index} would be ` +
+    `lost; ${CHECK_MOUNTS}; if the copies are the newest data, ${advice}`;
 }
 
 /**
@@ -142,7 +165,7 @@ function adviseRestored(view: ClusterView): string[] {
     unreachable,
   });
   return [
-    `start ${nodeList(unreachable)}; if ${
+    `${CHECK_MOUNTS}; start ${nodeList(unreachable)}; if ${
       pluralize(unreachable.length, "it is", "they are")
     } permanently lost, ${advice}`,
   ];
@@ -184,10 +207,6 @@ function adviseRemoved({ configuration: { index }, reports }: ClusterView): stri
   ];
 }
 
-function hasEmptyDisk(report: NodeReport): boolean {
-  return report.role === "rejoining" && hasRoleReason(report, "diskEmpty");
-}
-
 /** Why the reachable voters cannot form a quorum; undefined if they can. */
 function explainNoQuorum(view: ClusterView): string | undefined {
   const { voters, quorum } = view;
@@ -206,10 +225,11 @@ function explainNoQuorum(view: ClusterView): string | undefined {
     `, because the disk of ${nodeList(empty.map(({ node }) => node))} is empty`,
     `, because the disks of ${nodeList(empty.map(({ node }) => node))} are empty`,
   );
-  if (voters.length === 1) return `the only known voter cannot vote${cause}`;
+  const check = empty.length === 0 ? "" : `; ${CHECK_MOUNTS}`;
+  if (voters.length === 1) return `the only known voter cannot vote${cause}${check}`;
   return `a quorum requires ${quorum} of ${formatCount(voters.length, "voter")}, but ${
     only(eligible)
-  } can vote${cause}`;
+  } can vote${cause}${check}`;
 }
 
 function describeElection(candidates: readonly NodeReport[]): string {
@@ -262,6 +282,10 @@ function explainRejoining(view: ClusterView, report: NodeReport): string {
   const cause = `node ${node} is not participating yet because ${describeRoleReason(report)}`;
   // That reason already says what the node is waiting for.
   if (hasRoleReason(report, "uidNotInLog")) return cause;
+  const question = findQuestion(report);
+  if (question !== undefined) {
+    return `${cause}; it is waiting for an operator's consent to ${question.action}`;
+  }
   return `${cause}; ${describeRejoinWait(view, node)}`;
 }
 

@@ -6,6 +6,7 @@
 import type { NodeReport } from "./cluster_reports.ts";
 import { findUnresponsiveFollowers, isOverdue } from "./cluster_view.ts";
 import { describeRoleReason } from "./phrases.ts";
+import { findQuestion } from "./questions.ts";
 import { formatDuration } from "../../text/mod.ts";
 import { describeHungDisk, HUNG_DISK_MS, isDiskHung } from "./slowness.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
@@ -21,7 +22,9 @@ export function explainNotReady(report: NodeReport): string | undefined {
   const { node, role, leader, sinceLeaderContactMs, writeBlock, configuration: { members } } = report;
   if (isDiskHung(report)) return describeHungDisk(node, report.diskWaitMs);
   if (role === "rejoining") {
-    return `node ${node} is not participating yet because ${describeRoleReason(report)}`;
+    const question = findQuestion(report);
+    return `node ${node} is not participating yet because ${describeRoleReason(report)}` +
+      (question ? `; it is waiting for an operator's consent to ${question.action}` : "");
   }
   if (!members.some(({ id }) => id === node)) return `node ${node} is not a cluster member`;
   if (writeBlock !== "none") return formatWriteBlock(node, writeBlock, "accepts no new entries");

@@ -4,5 +4,5 @@
  * @module
  */
 export type { JoinOptions } from "./join.ts";
-export type { EmbeddedNode, Leadership, RunningNode } from "./embedded_node.ts";
+export type { ConsentOptions, EmbeddedNode, Leadership, RunningNode } from "./embedded_node.ts";
 export { type EmbeddedNodeOptions, startConfiguredNode, startNode, type StartNodeOptions } from "./start.ts";

@@ -1,4 +1,4 @@
-/** Recovery from copied data directories and from quorum loss: `drafty adopt` and `drafty recover`. */
+/** Recovery from copied data directories and from quorum loss: `drafty resume`, `adopt` and `recover`. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
@@ -22,8 +22,15 @@ function copyInPlace(directory: string): void {
   Deno.renameSync(`${directory}-copy`, directory);
 }
 
+async function resume({ nodes }: NodeCluster): Promise<void> {
+  const servers = nodes.map(({ address }) => `${address.host}:${address.clientPort}`).join();
+  const { code, output } = await runDrafty(["resume", "--yes", "--server", servers, "--timeout", "1m"]);
+  assertEquals(code, 0, output);
+  assertMatch(output, /resumed the cluster/);
+}
+
 testOnProcesses(
-  "a cluster copied to new disks restarts unaided with all its data",
+  "a cluster copied to new disks restarts with all its data, and a single node does so unaided",
   async () => {
     for (const nodeCount of [1, 3]) {
       await withCluster({ nodeCount }, async (cluster) => {
@@ -31,6 +38,7 @@ testOnProcesses(
         await cluster.terminateAll();
         copyInPlace(cluster.dataDirectory);
         await cluster.startAll();
+        if (nodeCount > 1) await resume(cluster);
         await cluster.waitForEqualApplied();
         using client = cluster.client();
         assertEquals((await readAll(client)).length, 20);
@@ -57,6 +65,7 @@ testOnProcesses(
       Deno.removeSync(cluster.dataDirectory, { recursive: true });
       Deno.renameSync(saved, cluster.dataDirectory);
       await cluster.startAll();
+      await resume(cluster);
       await cluster.waitForEqualApplied();
       assertEquals((await readAll(client)).length, 3);
     });
@@ -122,7 +131,7 @@ testOnProcesses("drafty recover forces a new cluster from one node, which other 
     using client = new RpcClient({ servers: [{ host, port: clientPort }] });
     assertEquals((await readAll(client)).length, 20);
     const { index } = await client.put("more", "yes");
-    assert(index > 2 ** 32, `${index}`);
+    assert(index > 2 ** 32 + 10_000, `the skip grows with the time since the last entry: ${index}`);
 
     // Nodes of the old cluster are rejected.
     const after = await cluster.waitForStatus(1);

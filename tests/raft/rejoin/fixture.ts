@@ -9,6 +9,7 @@ import {
   type Configuration,
   type DiskState,
   type Entry,
+  type GatedAction,
   type HardState,
   NOTHING_RECOVERED,
   type Outgoing,
@@ -33,6 +34,7 @@ export interface RejoinFixtureOptions {
   readonly commitIndex?: number;
   readonly isNewCluster?: boolean;
   readonly expectedUid?: string;
+  readonly gatedActions?: readonly GatedAction[];
 }
 
 /** A disk in term 2 with two entries, the first of them committed. */
@@ -56,7 +58,7 @@ export class RejoinFixture {
     options: RejoinFixtureOptions = {},
   ) {
     const { voters = [1, 2, 3], hardState = { currentTerm: 0, votedFor: 0 }, entries = [] } = options;
-    const { commitIndex = 0, isNewCluster = false, expectedUid } = options;
+    const { commitIndex = 0, isNewCluster = false, expectedUid, gatedActions = [] } = options;
     const { configuration = initialConfiguration(voters) } = options;
     let drawn = 0;
     const raft = {
@@ -64,6 +66,7 @@ export class RejoinFixture {
       random: () => (drawn++ % 97) / 97,
       isNewCluster,
       expectedUid,
+      gatedActions,
     };
     const recovered = { ...NOTHING_RECOVERED, hardState, entries, commitIndex, diskState };
     this.server = new RaftServer(raft, recovered, 0);

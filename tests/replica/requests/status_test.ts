@@ -24,6 +24,8 @@ const CONTEXT = {
   warnings: [],
   oldestWrite: { index: 0, sinceMs: 0 },
   waitingWrites: 0,
+  isNewCluster: false,
+  hasResumed: false,
 };
 
 function fetchStatus(fixture: Fixture): ClientResponseOf<"StatusResponse"> {
@@ -80,6 +82,7 @@ Deno.test("a freshly started node reports its initial state and no leader", () =
     traffic: [],
     rates: [],
     events: [],
+    numbers: [1, 2, 3, 4, 5, 6].map((id) => ({ id, value: 0 })),
   });
 });
 

@@ -66,6 +66,6 @@ export function displayRole({ report, member, rejection }) {
   if (rejection) return "running";
   if (report === null) return "unreachable";
   if (report.role === "pre_candidate" || report.role === "candidate") return "candidate";
-  if (report.role === "rejoining") return "rejoining";
+  if (report.role === "rejoining") return report.awaiting ? `awaiting ${report.awaiting}` : "rejoining";
   return member === "learner" ? "learner" : report.role;
 }

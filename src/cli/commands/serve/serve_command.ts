@@ -27,9 +27,9 @@ once it has caught up. A removed member exits with code 7. To change a node's ad
 --listen and run drafty member update.
 
 A node with an empty data directory cannot tell whether it is new or has lost its disk, so it checks with
-its peers before voting. A cluster therefore bootstraps once all its nodes are running, or once a quorum
-has been started with --new-cluster, unless expected_uid is set. A node with a damaged or copied
-directory also checks with its peers.`,
+its peers before voting. A new cluster therefore needs all its nodes running, or a quorum with --new-cluster.
+Unless every host is a loopback address, it then waits for drafty bootstrap. A node with a damaged or copied
+directory also checks with its peers, and if the quorum depends on copies, they wait for drafty resume.`,
   examples: [
     "drafty --node 1",
     "drafty serve --node 2 --server-msgs",

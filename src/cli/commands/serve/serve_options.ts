@@ -69,7 +69,7 @@ export const SERVE_OPTIONS = {
   ...NODE_SETTINGS,
   tokenFile: option("FILE", "token for --join (default: DRAFTY_TOKEN or DRAFTY_TOKEN_FILE)"),
   newCluster: {
-    ...flag("bootstrap a new cluster with a quorum instead of waiting for every node"),
+    ...flag("let a quorum bootstrap a new cluster instead of waiting for every node"),
     destructive: true,
   },
   rejoin: {
