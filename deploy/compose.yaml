@@ -1,4 +1,5 @@
-# Three nodes with TLS and tokens. Create ./secrets first: see docs/operating/deployment.md.
+# Three nodes with TLS and tokens. Create ./secrets first, and run drafty bootstrap once: see
+# docs/operating/deployment.md.
 name: drafty
 
 x-node: &node

@@ -1,4 +1,5 @@
-# Three nodes with TLS and tokens. Create the namespace and the Secret first: see docs/operating/deployment.md.
+# Three nodes with TLS and tokens. Create the namespace and the Secret first. No pod is ready until you run
+# drafty bootstrap once: see docs/operating/deployment.md.
 apiVersion: v1
 kind: Service
 metadata: { name: drafty, namespace: drafty }

@@ -38,6 +38,16 @@ async function buildImage(sandbox: Sandbox) {
   };
 }
 
+/** Runs a script in the environment of `container`, as `kubectl exec -i` does with the file `input`. */
+async function runScript(sandbox: Sandbox, container: Container, script: string, input = "/dev/null") {
+  await sandbox.run(`install -m 644 ${input} local/input`);
+  await sandbox.runContainer({
+    ...container,
+    host: 9,
+    command: ["sh", "-ec", `exec </usr/local/input; ${script}`],
+  });
+}
+
 /** Stops the nodes, runs the scripts that the restore section passes to `sh -c`, and starts the nodes again. */
 async function followRestore(
   sandbox: Sandbox,
@@ -50,14 +60,7 @@ async function followRestore(
   const [moveAside, restore, addMembers] = readGuide("Restore under Kubernetes").join("").match(
     /(?<= -c ')[^']*/g,
   )!;
-  const run = async (container: Container, script: string, input = "/dev/null") => {
-    await sandbox.run(`install -m 644 ${input} local/input`);
-    await sandbox.runContainer({
-      ...container,
-      host: 9,
-      command: ["sh", "-ec", `exec </usr/local/input; ${script}`],
-    });
-  };
+  const run = runScript.bind(undefined, sandbox);
   for (const container of containers) await run(container, moveAside);
   await run(containers[0]!, restore!, backup);
   for (const container of containers) sandbox.start(container);
@@ -163,6 +166,9 @@ testOnProcesses(
     await probe("startup", 1, 2, 3);
     await probe("liveness", 1, 2, 3);
     publish(0, 1, 2);
+    await sandbox.until("curl -k https://10.0.0.1:9101/readyz | grep 'consent to bootstrap'");
+    const bootstrap = readGuide("Kubernetes")[1]!.match(/(?<= -c ')[^']*/)![0];
+    await runScript(sandbox, await preparePod("drafty-0", 1, spec), bootstrap, "admin.token");
     await probe("readiness", 1, 2, 3);
 
     for (const pod of pods.slice(1)) {

@@ -36,14 +36,14 @@ export async function followSystemdGuide(lab: Lab, workstation: Host): Promise<n
   await workstation.run(`
     drafty init --hosts host1,host2,host3
     cd drafty-cluster/admin; sed -i /^listen/d ../node-1/cluster.toml`);
-  const [install] = readGuide("systemd");
+  const [install, bootstrap] = readGuide("systemd", 2);
   for (const id of [1, 2, 3]) await createHost(id, forNode(id, install));
   // Together, as under Compose, because memory depends on a node's age.
   await Promise.all([...hosts].map(([id, host]) => host.run(forNode(id, install))));
   const first = hosts.get(1)!;
   await first.until("journalctl -u drafty -p warning | grep awaiting_address");
   lab.sandbox.setHostNames(HOST_NAMES);
-  await waitUntilHealthy();
+  await workstation.run(bootstrap!);
   const idleMegabytes = await measureIdleMegabytes([...hosts.values()]);
   await checkJournal(first);
 
@@ -95,7 +95,7 @@ export async function followSystemdGuide(lab: Lab, workstation: Host): Promise<n
   const [moveAside, restore, addMembers] = readGuide("Restore under systemd", 3);
   await first.run(moveAside);
   await cluster.drafty("put after-the-backup discarded"); // waits for a leader among the other two
-  await assertRejects(() => first.run(restore!), Error, "as its leader");
+  await assertRejects(() => first.run(restore!), Error, "is running on nodes 2 and 4");
   for (const host of hosts.values()) if (host !== first) await host.run(moveAside);
   await first.run(restore!);
   for (const host of hosts.values()) await host.run("sudo systemctl start drafty");
