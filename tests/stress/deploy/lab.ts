@@ -18,7 +18,7 @@ export const HOST_NAMES = ["host1", "host2", "host3", "host4", "workstation"];
 
 /** Turns the source or the script build into a release with a new feature level. */
 export const SED_NEXT_RELEASE = String
-  .raw`sed -i -E 's/( FEATURE_LEVELS[^=]* = )\[\]/\1["99.0.0"]/; s/ VERSION = "[0-9.]+"/ VERSION = "99.0.0"/'`;
+  .raw`sed -i -zE 's/( FEATURE_LEVELS[^=\n]* = \[[^]]*)\]/\1, "99.0.0"]/; s/ VERSION = "[0-9.]+"/ VERSION = "99.0.0"/g'`;
 
 /** Why the lab cannot run here. */
 export function labProblem(): string | undefined {
