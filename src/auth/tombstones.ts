@@ -34,8 +34,7 @@ export interface Tombstone {
 
 const HEADING =
   "# Keep these lines. Nodes commit them to the log, which overrides any older copy of this file.\n";
-const TIME = String.raw`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`;
-const TOMBSTONE = new RegExp(`^# revoked: ([!-~]{1,${MAX_CREDENTIAL_ID_BYTES}})(?: from (${TIME}))? "`, "gm");
+const TOMBSTONE = new RegExp(`^# revoked: ([!-~]{1,${MAX_CREDENTIAL_ID_BYTES}})(?: from (\\S+))? "`, "gm");
 
 /** The text by which the log identifies a grant's token or certificate identity. */
 export function getCredentialId(
@@ -46,8 +45,17 @@ export function getCredentialId(
 
 export function parseTombstones(fileText: string): Tombstone[] {
   return Array.from(fileText.matchAll(TOMBSTONE), ([, credentialId = "", from]) => (
-    { credentialId, fromMs: from === undefined ? 0 : Temporal.Instant.from(from).epochMilliseconds }
+    { credentialId, fromMs: from === undefined ? 0 : parseTimeMs(from) }
   ));
+}
+
+/** A line that was edited into an invalid time applies at once, which errs on the safe side. */
+function parseTimeMs(text: string): number {
+  try {
+    return Temporal.Instant.from(text).epochMilliseconds;
+  } catch {
+    return 0;
+  }
 }
 
 /** The generation of the certificate identity with this name: the first one without a tombstone. */

@@ -201,8 +201,10 @@ export abstract class StoreCalls {
   async #queryMany(read: ReadMany, options: ReadOptions | undefined): Promise<QueryResult> {
     const requireSupport = () =>
       this.query("readMany", { ...read, keys: [], ranges: [] }, { ...options, onAge: undefined }).catch(
-        (error) => {
+        async (error) => {
           if (!mayBeUnknownQuery(error)) throw error;
+          // This fails too if the token may not read at all.
+          await this.query("read", { database: read.database, ranges: [] }, { ...options, onAge: undefined });
           throw new FailedPreconditionError(
             `reading more than ${MAX_RANGES} keys at once needs drafty 0.2.0; upgrade the nodes first`,
             "levelTooLow",

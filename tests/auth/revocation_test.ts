@@ -82,7 +82,7 @@ testOnProcesses("one follower's file revokes a token on every node, also after a
   await cluster.untilRefused(leader);
   await watchEnded;
   await assertRejects(() => shop.put("shop/a", "1"), UnauthenticatedError);
-  assertMatch(`${(await cluster.status(leader)).warnings}`, /lists 1 removed from the cluster/);
+  assertMatch(`${(await cluster.status(leader)).warnings}`, /removed token or certificate of shop/);
 
   using admin = cluster.client(leader, "admin");
   await admin.snapshot();

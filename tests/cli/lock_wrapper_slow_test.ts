@@ -115,6 +115,14 @@ Deno.test({
       assertEquals(Deno.statSync(`${folder}/done`).isFile, true);
     });
 
+    await t.step("waits for those that have lost their environment, or their descriptors", async () => {
+      for (const start of ["env -i /bin/sh", "3<&- /bin/sh"]) {
+        await using wrapper = startWrapper(folder, `${start} -c '/bin/sleep 1.5; : > found' & sleep 0.3`);
+        await wrapper.child.status;
+        Deno.removeSync(`${folder}/found`);
+      }
+    });
+
     await t.step("ends that wait on SIGINT, which background jobs ignore", async () => {
       await using wrapper = startWrapper(folder, `(sleep 2; echo ready; exec ${SLEEP}) & exit 3`);
       await wrapper.printed("ready");

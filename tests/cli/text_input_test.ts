@@ -46,11 +46,21 @@ testOnLoopback("a transaction refuses a time without a zone, and a check that it
 testOnLoopback("set refuses a comment, but stores a value with a #", async () => {
   await using cluster = new StoreCluster();
   await using client = await connect(cluster.addresses);
-  for (const value of ["8080 # the default", "8080 #default", "8080 #", "8080 #bad port", "# nothing"]) {
+  for (
+    const value of [
+      "8080 # the default",
+      "8080 #default",
+      "8080 #",
+      "8080 #bad",
+      "9090 #8080",
+      "# nothing",
+      "#the default",
+    ]
+  ) {
     assertEquals((await pipe(cluster, "client", `set a ${value}`)).exitCode, 2, value);
   }
   assertEquals(await client.get("a"), undefined);
-  for (const value of ["#ff0000", "1px solid #ff0000", "#news of issue #42", 'say "a # b"']) {
+  for (const value of ["#ff0000", "1px solid #ff0000", "#news", 'say "a # b"']) {
     await pipe(cluster, "client", `set a ${value}`);
     assertEquals((await client.get("a"))?.text, value);
   }
@@ -60,7 +70,16 @@ testOnLoopback("no line after an unclosed quote runs", async () => {
   await using cluster = new StoreCluster();
   await using client = await connect(cluster.addresses);
   await client.put("kept", "");
-  for (const start of ['put note "first', "set note 'first", 'set note {"text":"first', 'set note ["first']) {
+  for (
+    const start of [
+      'put note "first',
+      "set note 'first",
+      'set note {"text":"first',
+      'set note ["first',
+      'set note text="first',
+      'set note [1,"first',
+    ]
+  ) {
     assertEquals((await pipe(cluster, "client", `${start}\ndelete kept\nlast"`)).exitCode, 2);
     assertEquals([await client.count(), (await client.get("kept"))?.text], [1, ""], start);
   }

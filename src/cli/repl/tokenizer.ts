@@ -29,10 +29,13 @@ export function splitWords(line: string): string[] {
   return words.map(({ text }) => text);
 }
 
-/** Returns the quote that is open at the end of a line, if any. That includes a string in JSON. */
+/**
+ * Returns the quote that is open at the end of a line, if any. That includes a string inside a word, as in
+ * JSON.
+ */
 export function findOpenQuote(line: string, words: readonly Word[] = tokenize(line)): string | undefined {
   // Skip a complete tuple, because a key may precede a value such as 5" nail.
-  const json = words.find(({ start, end }) => /^(?!\[.*\]$)[[{]+"/.test(line.slice(start, end)));
+  const json = words.find(({ start, end }) => /^(?!\[.*\]$|["']|--).*[[{(=:,]"/.test(line.slice(start, end)));
   const quotes = json && line.slice(json.start).replaceAll(/\\./g, "").match(/"/g);
   return words.at(-1)?.openQuote ?? (quotes && quotes.length % 2 === 1 ? '"' : undefined);
 }
@@ -47,12 +50,12 @@ export function requireClosedQuotes(line: string, words: readonly Word[]): void 
 }
 
 /**
- * Throws if several words, which would be joined into a value, seem to end in a comment. The first word may
- * be `#news`, and the last one a colour or a number, such as `#ff0000` or `#42`.
+ * Throws if several words, which would be joined into a value, seem to have a comment. A lone word such as
+ * `#news` is a value, and so is a last word that is a colour, such as `#ff0000`.
  */
 export function requireNoComment(line: string, words: readonly Word[]): void {
   const isValue = (text: string, i: number) =>
-    i === 0 ? text !== "#" : i === words.length - 1 && /^#(\d+|[\da-f]{3}|[\da-f]{6,8})$/i.test(text);
+    words.length === 1 ? text !== "#" : i === words.length - 1 && /^#[\da-f]{6}([\da-f]{2})?$/i.test(text);
   if (words.every(({ text, start }, i) => line[start] !== "#" || isValue(text, i))) return;
   throw new UsageError(
     "# would be stored as part of the value; put a comment on a line of its own, or quote the whole value",
@@ -120,7 +123,9 @@ export function tokenize(line: string): Word[] {
 
 /** Quotes a text, if necessary, so that it is one word. */
 export function quoted(text: string, quote = '"'): string {
-  if (text !== "" && !/[\s]/.test(text) && !/^(--[\w-]+=)?["']/.test(text)) return text;
+  if (text !== "" && !/[\s]/.test(text) && !/^(--[\w-]+=)?["']/.test(text) && !findOpenQuote(text)) {
+    return text;
+  }
   if (quote === "'" && !text.includes("'")) return `'${text}'`;
   return `"${text.replaceAll(/["\\]/g, "\\$&")}"`;
 }

@@ -46,7 +46,8 @@ export function explainNoLeader(view: ClusterView): string[] {
       .filter((report) => consent === undefined || findQuestion(report) === undefined)
       .flatMap((report) => explainOther(view, report)),
     ...advice.length > 0 || consent || pendingBootstrap || !noQuorum ? advice : adviseNoQuorum(view),
-    ...isUncertain || consent
+    // A rejoining node refuses stale reads too.
+    ...isUncertain || consent || members.every(({ role }) => role === "rejoining")
       ? []
       : [`writes and linearizable reads wait for a leader; ${view.advise({ code: "onlyStaleReads" })}`],
   ];

@@ -1,7 +1,13 @@
 /** `list` and `getMany` read one point in time, and what that costs when it is large or goes wrong. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { type ClientRequest, STORE_QUERIES } from "../../../packraft/mod.ts";
-import { type Client, FailedPreconditionError, RequestError, TimeoutError } from "../../../src/client/mod.ts";
+import {
+  type Client,
+  FailedPreconditionError,
+  ForbiddenError,
+  RequestError,
+  TimeoutError,
+} from "../../../src/client/mod.ts";
 import { createRejection } from "../../../src/service/requests/request_memory.ts";
 import { PAUSE } from "../../../src/state_machine/mod.ts";
 import { type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
@@ -158,5 +164,13 @@ virtualTest(
     // Such a node would close the connection on a query of this size.
     store.onRequest = (request) => assert(!isQuery(request, "readMany") || request.query.length <= 65_536);
     await assertRejects(() => client.getMany(Array(10_000).fill("long key")), FailedPreconditionError);
+  },
+);
+
+virtualTest(
+  "getMany() does not blame the version for a token that may not read",
+  async (client, _, store) => {
+    store.intercept = () => createRejection("forbidden", "permission denied");
+    await assertRejects(() => client.getMany(Array(11).fill("k")), ForbiddenError);
   },
 );

@@ -27,9 +27,13 @@ import type { ClientArguments } from "../../options.ts";
 import { resolveTargets } from "../client/connection.ts";
 import { type Credentials, loadCredentials } from "../client/credentials.ts";
 
-const WAYS_ON =
-  "to repair only this node, start it with an empty directory, and it resyncs from the others; " +
-  "to take the whole cluster back to the backup, stop all old nodes first";
+const GO_BACK = "to take the whole cluster back to the backup, stop all old nodes first";
+const WITH_LEADER =
+  "to repair only this node, start it with an empty directory, and it resyncs from the others";
+/** Without a leader nothing resyncs, and a survivor may have the only copy of the latest writes. */
+const LEADER_UNKNOWN =
+  "keep every data directory, and run drafty explain: a node resyncs by itself if there " +
+  "is a leader, and otherwise drafty recover keeps the writes since the backup";
 
 /**
  * Checks that the backup's cluster is not running, by asking the configured nodes for their status. Returns a
@@ -53,11 +57,16 @@ export async function checkRunningNodes(
     if (!(error instanceof DraftyError)) throw error;
     return uid === undefined ? undefined : formatWarning(error.message);
   }
-  const own = cluster.reports.filter(({ clusterUid }) => clusterUid === uid).map(({ node }) => node);
-  if (own.length > 0) refuse(`the backup's cluster (uid ${uid}) is running on ${nodeList(own)}`);
+  const own = cluster.reports.filter(({ clusterUid }) => clusterUid === uid);
+  if (own.length > 0) {
+    const finding = `the backup's cluster (uid ${uid}) is running on ${
+      nodeList(own.map(({ node }) => node))
+    }`;
+    refuse(finding, own.some(({ role }) => role === "leader") ? WITH_LEADER : LEADER_UNKNOWN);
+  }
   const rejecting = cluster.unreachable.filter(({ cause }) => isRejection(cause) || cause === "untrusted");
   if (rejecting.length > 0) {
-    refuse(`a cluster is running at ${joinWithAnd(rejecting.map(formatMissingNode))}`);
+    refuse(`a cluster is running at ${joinWithAnd(rejecting.map(formatMissingNode))}`, LEADER_UNKNOWN);
   }
   const leader = cluster.reports.find(({ role }) => role === "leader");
   if (leader !== undefined) return formatOtherCluster(leader, path);
@@ -73,11 +82,11 @@ async function pollNodes(
   return await poller.poll();
 }
 
-function refuse(finding: string): never {
+function refuse(finding: string, advice: string): never {
   throw new CommandError(
     "clusterRunning",
-    `${finding}, and restoring would create a second cluster beside it; ${WAYS_ON}; if a second cluster is ` +
-      "what you want, pass --ignore-running",
+    `${finding}, and restoring would create a second cluster beside it; ${advice}; ${GO_BACK}; ` +
+      "if a second cluster is what you want, pass --ignore-running",
   );
 }
 
@@ -99,5 +108,5 @@ function describeFindings({ reports, unreachable }: ClusterReports): string {
 
 function formatWarning(findings: string): string {
   return `cannot confirm that the backup's cluster has stopped: ${findings}. ` +
-    `If it still runs, the restored node would form a second cluster beside it; ${WAYS_ON}`;
+    `If it still runs, the restored node would form a second cluster beside it; ${GO_BACK}`;
 }

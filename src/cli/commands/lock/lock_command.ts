@@ -61,7 +61,7 @@ lost, the program and its descendants receive SIGTERM, then SIGKILL. If drafty d
 guard process kills them. Other signals are forwarded.
 
 The program can outlive the lock if drafty is stopped (SIGSTOP), if the guard is killed too, or if it
-daemonizes and clears its environment. To detach from a terminal, use setsid rather than nohup.
+daemonizes, clears its environment and closes its descriptors. To detach from a terminal, use setsid rather than nohup.
 
 A paused program cannot notice that it has lost the lock. DRAFTY_FENCING_TOKEN therefore holds a fencing
 token, which increases with each holder. The protected resource should reject a token lower than one it
@@ -212,7 +212,8 @@ function start({ program, args }: CommandLine, token: string, guard: ProcessGuar
   try {
     return new Deno.Command(program, {
       args: [...args],
-      env: { [guard.marker]: "1", DRAFTY_FENCING_TOKEN: token },
+      env: { [guard.marker.variable]: "1", DRAFTY_FENCING_TOKEN: token },
+      ...guard.marker.programOptions,
       stdin: "inherit",
       stdout: "inherit",
       stderr: "inherit",

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { DescendantMarker } from "./descendant_marker.ts";
 import { SHELL, WALK_SCRIPT } from "./process_tree.ts";
 
 /**
@@ -37,11 +38,8 @@ kill -s KILL $found
 `;
 
 export class ProcessGuard {
-  /**
-   * The name of an environment variable by which the guard finds the program and its orphans. Set it in the
-   * program's environment. The name is unique so that nested locks don't overwrite it.
-   */
-  readonly marker: string = `DRAFTY_GUARD_${crypto.randomUUID().replaceAll("-", "")}`;
+  /** How the guard finds the program and its orphans. Start the program with it. */
+  readonly marker: DescendantMarker = new DescendantMarker();
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
 
@@ -51,7 +49,8 @@ export class ProcessGuard {
    */
   constructor() {
     this.#process = new Deno.Command(SHELL, {
-      args: ["-c", GUARD_SCRIPT, "lock-guard", this.marker],
+      args: ["-c", GUARD_SCRIPT, "lock-guard", this.marker.variable],
+      ...this.marker.searchOptions,
       stdin: "piped",
       stdout: "null",
       stderr: "null",

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { DescendantMarker } from "./descendant_marker.ts";
 
 export const SHELL = "/bin/sh";
 
@@ -12,8 +13,9 @@ export const SHELL = "/bin/sh";
  * --allow-all. On Linux it uses only builtins. The `children` files are a kernel option; without them it
  * scans all processes.
  *
- * `walk_marked NAME` walks the processes that have that environment variable, including orphans. It needs
- * `grep`.
+ * `walk_marked NAME` walks the processes that have that environment variable, which needs `grep`, or the file
+ * of the `DescendantMarker`. It looks for the file repeatedly, because a process may fork and exit between
+ * being listed and being checked.
  */
 export const WALK_SCRIPT = `
 found=
@@ -55,6 +57,11 @@ walk_marked() {
     file=\${file#/proc/}
     walk "\${file%/environ}"
   done
+  for attempt in 1 2 3 4; do
+    for file in /proc/[0-9]*; do
+      [ "$file/fd/3" -ef /proc/$$/fd/4 ] && walk "\${file#/proc/}"
+    done
+  done
 }`;
 
 /** Returns `pids` and their descendants, or just `pids` if processes cannot be listed. */
@@ -63,13 +70,19 @@ export async function processTree(...pids: readonly number[]): Promise<number[]>
 }
 
 /** Returns the live `pids` and their descendants, or nothing if processes cannot be listed. */
-export async function findLiveProcesses(pids: readonly number[], marker?: string): Promise<number[]> {
-  const walkMarked = marker === undefined ? "" : `walk_marked ${marker}`;
+export async function findLiveProcesses(
+  pids: readonly number[],
+  marker?: DescendantMarker,
+): Promise<number[]> {
+  const walkMarked = marker === undefined ? "" : `walk_marked ${marker.variable}`;
   try {
     const { stdout } = await new Deno.Command(SHELL, {
       args: ["-c", `${WALK_SCRIPT}\nvisit() { echo "$1"; }; walk ${pids.join(" ")}; ${walkMarked}`],
+      stdin: "null",
+      stdout: "piped",
       stderr: "null",
-    }).output();
+      ...marker?.searchOptions,
+    }).spawn().output(); // only `spawn` passes the descriptor
     return new TextDecoder().decode(stdout).match(/\d+/g)?.map(Number) ?? [];
   } catch {
     return []; // no shell, or the process limit is reached

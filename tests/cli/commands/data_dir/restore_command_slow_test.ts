@@ -17,7 +17,7 @@ ca = "{directory}/tls/ca.pem"
 cert = "{directory}/tls/node-{node}.pem"
 key = "{directory}/tls/node-{node}.key"
 `;
-const BOTH_WAYS = /start it with an empty directory.*stop all old nodes/;
+const WAY_BACK = /stop all old nodes/;
 
 testOnLoopback("restore refuses beside a node that is or may be of the backup's cluster", async () => {
   await using cluster = new InProcessCluster(2, { settings: SETTINGS });
@@ -41,13 +41,14 @@ testOnLoopback("restore refuses beside a node that is or may be of the backup's 
     const { exitCode, err } = await restore(target, ...flags);
     assertEquals(exitCode, 0, err);
     assertMatch(err, finding);
-    assertMatch(err, BOTH_WAYS);
+    assertMatch(err, WAY_BACK);
   };
   const assertRefuses = async (finding: RegExp, ...flags: string[]) => {
     const { exitCode, err } = await restore("running/1", ...flags);
     assertEquals([exitCode, existsSync(`${directory}/running`)], [1, false], err);
     assertMatch(err, finding);
-    assertMatch(err, BOTH_WAYS);
+    assertMatch(err, WAY_BACK);
+    assertMatch(err, /start it with an empty directory|keep every data directory/);
   };
   await cluster.startAll();
   assertEquals(
