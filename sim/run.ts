@@ -276,7 +276,11 @@ function chooseCore(world: World, random: Random): NodeId[] {
   const healsAll = random.chance(0.3) || world.membership.isChanging;
   const isEnough = (nodes: readonly NodeId[]) => isMajority(nodes, configurations);
   // This applies even before the first commit: a node cannot distinguish a new disk from a wiped one.
-  const intact = world.diskIntegrity.intact.filter((node) => !world.diskIntegrity.needsRejoin(node));
+  // A message that is still in flight may commit the uid, and a founder that lacks it then cannot vote.
+  const { diskIntegrity } = world;
+  const intact = diskIntegrity.intact.filter((node) =>
+    !diskIntegrity.needsRejoin(node) && !diskIntegrity.lacksUid(node)
+  );
   // Copied files may not record that a removal is committed, in which case the removed node must respond too.
   if (!isEnough(intact)) {
     return world.nodes.filter((node) => members.includes(node) || world.host(node).isUp);

@@ -62,12 +62,16 @@ export class DiskIntegrity {
    */
   get mayNeedAdmission(): NodeId[] {
     const { nodes, checker } = this.#world;
+    return nodes.filter((node) => checker.diskOf(node).durable.length === 0 || this.lacksUid(node));
+  }
+
+  /** Whether a node's log lacks a cluster uid that is committed or may become so. */
+  lacksUid(node: NodeId): boolean {
+    const { checker } = this.#world;
     const uids = checker.clusterUid === ""
       ? checker.activeConfigurations().map(({ clusterUid }) => clusterUid)
       : [checker.clusterUid];
-    return nodes.filter((node) =>
-      checker.diskOf(node).durable.length === 0 || uids.some((uid) => this.#needsAdmission(node, uid))
-    );
+    return uids.some((uid) => this.#needsAdmission(node, uid));
   }
 
   /**
