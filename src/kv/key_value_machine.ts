@@ -53,8 +53,8 @@ import { CHANGE_LOG_BYTES, MAX_BACKLOG_BYTES } from "./watch/change_log.ts";
 import { WatchSubscription } from "./watch/subscription.ts";
 import { checkWatchable, Watches } from "./watch/watches.ts";
 import { allowPause, andThen, type CommandWork, LARGE_REMOVAL_BYTES } from "./work.ts";
-import { assessQueues, type QueueMetrics, reportQueues } from "./queue_monitoring.ts";
-import { readSmallClaim } from "./queue_reads.ts";
+import { assessQueues, type QueueMetrics, reportQueues } from "./queues/monitoring.ts";
+import { readSmallClaim } from "./queues/reads.ts";
 
 /**
  * Limits on the memory that the store holds for watchers and readers that lag. A node passes its

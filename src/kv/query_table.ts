@@ -14,7 +14,7 @@ import {
 } from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
 import { coversTransaction, type KeyAccess } from "./key_access.ts";
-import { listMessages, queryMessage, queryStats } from "./queue_reads.ts";
+import { listMessages, queryMessage, queryStats } from "./queues/reads.ts";
 import { listDatabases, listLeases, queryIfSmall, queryMany, queryRanges } from "./reads.ts";
 import type { KeyValueState } from "./state.ts";
 

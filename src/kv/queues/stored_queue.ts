@@ -21,7 +21,7 @@ import {
   type OutcomeCounts,
   QUEUE_ACTIVITY,
   type QueueActivity,
-} from "../../packraft/mod.ts";
+} from "../../../packraft/mod.ts";
 import {
   addOutcomes,
   type MessageLocation,
@@ -30,12 +30,12 @@ import {
   QueueKeys,
   type QueueSection,
   type QueueState,
-} from "../encodings/mod.ts";
-import { hashBytes } from "../state_machine/mod.ts";
-import { type EntryStore, type EntryView, splitEntry } from "./engine/entry_store.ts";
-import { ELAPSED, type ExpirySpec } from "./expiry/key_expiry.ts";
-import { expiryAfter, type StoreTime } from "./expiry/leases.ts";
-import { encodeRecord } from "./results.ts";
+} from "../../encodings/mod.ts";
+import { hashBytes } from "../../state_machine/mod.ts";
+import { type EntryStore, type EntryView, splitEntry } from "../engine/entry_store.ts";
+import { ELAPSED, type ExpirySpec } from "../expiry/key_expiry.ts";
+import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
+import { encodeRecord } from "../results.ts";
 
 /** How long a failed message is kept: 14 days. */
 export const FAILED_RETENTION_MS = 14 * 86_400_000;

@@ -16,9 +16,9 @@
  *
  * @module
  */
-import { ByteReader, DELIVERIES, type KeyValue } from "../../packraft/mod.ts";
-import { QueueKeys } from "../encodings/mod.ts";
-import { computeEntryBytes, EXPIRY_OVERHEAD_BYTES } from "./quota.ts";
+import { ByteReader, DELIVERIES, type KeyValue } from "../../../packraft/mod.ts";
+import { QueueKeys } from "../../encodings/mod.ts";
+import { computeEntryBytes, EXPIRY_OVERHEAD_BYTES } from "../quota.ts";
 
 const RESERVE_FRACTION = 1 / 8;
 const QUEUE_FRACTION = 2 / 3;

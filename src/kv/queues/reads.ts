@@ -11,13 +11,13 @@ import {
   QUEUE_REPORT,
   type QueueName,
   type QueueReport,
-} from "../../packraft/mod.ts";
-import { NO_ACTIVITY, QueueKeys } from "../encodings/mod.ts";
-import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../state_machine/mod.ts";
-import { entryKey } from "./engine/entry_records.ts";
-import type { EntryView } from "./engine/entry_store.ts";
-import { measureSpace, type State } from "./queues.ts";
-import { encodeRecord } from "./results.ts";
+} from "../../../packraft/mod.ts";
+import { NO_ACTIVITY, QueueKeys } from "../../encodings/mod.ts";
+import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../../state_machine/mod.ts";
+import { entryKey } from "../engine/entry_records.ts";
+import type { EntryView } from "../engine/entry_store.ts";
+import { measureSpace, type State } from "./transitions.ts";
+import { encodeRecord } from "../results.ts";
 import { StoredQueue } from "./stored_queue.ts";
 
 /**

@@ -3,7 +3,7 @@
  * to another key. Delays, claims and retention are ordinary key expiries, except that this module decides
  * what happens next.
  *
- * A message is never deleted to make space. Enqueues are rejected instead; see `queue_space.ts`.
+ * A message is never deleted to make space. Enqueues are rejected instead; see `space.ts`.
  *
  * The constants below determine the replicated state, so changing one requires a feature level.
  *
@@ -25,21 +25,21 @@ import {
   type QueueMessage,
   type QueueResult,
   SUSPECT_LAPSES,
-} from "../../packraft/mod.ts";
-import { type MessageLocation, QueueKeys, type Sliced, toQueueState } from "../encodings/mod.ts";
-import type { Database, Databases } from "./engine/databases.ts";
-import { ENCODINGS } from "./engine/entry_records.ts";
-import { type EntryStore, splitEntry } from "./engine/entry_store.ts";
-import { type KeyExpiry, WALL_CLOCK } from "./expiry/key_expiry.ts";
-import { expiryAfter, type StoreTime } from "./expiry/leases.ts";
-import type { Histories } from "./history/histories.ts";
+} from "../../../packraft/mod.ts";
+import { type MessageLocation, QueueKeys, type Sliced, toQueueState } from "../../encodings/mod.ts";
+import type { Database, Databases } from "../engine/databases.ts";
+import { ENCODINGS } from "../engine/entry_records.ts";
+import { type EntryStore, splitEntry } from "../engine/entry_store.ts";
+import { type KeyExpiry, WALL_CLOCK } from "../expiry/key_expiry.ts";
+import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
+import type { Histories } from "../history/histories.ts";
 import {
   computeEntryBytes,
   DATABASE_OVERHEAD_BYTES,
   encodeQueueFullResult,
   estimateHistoryBytes,
-} from "./quota.ts";
-import { MESSAGE_HEADROOM_BYTES, QueueSpace, SHORT_ERROR_BYTES } from "./queue_space.ts";
+} from "../quota.ts";
+import { MESSAGE_HEADROOM_BYTES, QueueSpace, SHORT_ERROR_BYTES } from "./space.ts";
 import { FAILED_RETENTION_MS, putEntry, type StoredMessage, StoredQueue } from "./stored_queue.ts";
 
 /**

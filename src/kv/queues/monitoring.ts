@@ -10,11 +10,11 @@
  *
  * @module
  */
-import { QUEUE_DATABASE, type QueueReport } from "../../packraft/mod.ts";
-import type { QueueHealth } from "../state_machine/mod.ts";
-import { openQueue, reportQueue } from "./queue_reads.ts";
-import { parseQueueKeys, type QueueSpace, type QueueSummary } from "./queue_space.ts";
-import { measureSpace, type State } from "./queues.ts";
+import { QUEUE_DATABASE, type QueueReport } from "../../../packraft/mod.ts";
+import type { QueueHealth } from "../../state_machine/mod.ts";
+import { openQueue, reportQueue } from "./reads.ts";
+import { parseQueueKeys, type QueueSpace, type QueueSummary } from "./space.ts";
+import { measureSpace, type State } from "./transitions.ts";
 import { StoredQueue } from "./stored_queue.ts";
 
 /**
