@@ -19,6 +19,15 @@ import {
   varintUpTo,
   withOptional,
 } from "../schema.ts";
+import {
+  GROUP_NAME,
+  MAX_DEDUPLICATED_ENQUEUES,
+  MAX_LISTED_GROUPS,
+  MESSAGE_CONTROLS,
+  type MessageControls,
+  SETTING_CHANGES,
+  type SettingChange,
+} from "./queue_controls.ts";
 import { KEY } from "./records.ts";
 import { DATABASE_NAME, ENCODING, type Encoding } from "./store_fields.ts";
 
@@ -57,7 +66,7 @@ export const MAX_LAPSES = 5;
 /** The maximum size of the error that is stored with a message. */
 export const MAX_QUEUE_ERROR_BYTES = 1_024;
 
-/** The value of an `enqueue` mutation. */
+/** The value of an `enqueue` mutation. {@linkcode MessageControls} may follow it. */
 export type QueueMessage = {
   readonly value: Uint8Array;
   readonly encoding: Encoding;
@@ -74,19 +83,24 @@ export const QUEUE_MESSAGE: Schema<QueueMessage> = record({
 });
 
 /** Encodes a message. @throws PackraftError if it exceeds a limit */
-export function encodeQueueMessage(message: QueueMessage): Uint8Array {
+export function encodeQueueMessage(message: QueueMessage, controls?: MessageControls): Uint8Array {
   const writer = new ByteWriter(message.value.length + 32);
   QUEUE_MESSAGE.write(writer, message);
+  if (controls !== undefined) MESSAGE_CONTROLS.write(writer, controls);
   return writer.take();
 }
 
-/** Decodes a message into views of `encoded`. Returns undefined if it is malformed. */
-export function decodeQueueMessage(encoded: Uint8Array): QueueMessage | undefined {
+/** Decodes a message and its controls into views of `encoded`. Returns undefined if it is malformed. */
+export function decodeQueueMessage(
+  encoded: Uint8Array,
+): (QueueMessage & { readonly controls?: MessageControls }) | undefined {
   try {
     const reader = new ByteReader(encoded);
     const message = QUEUE_MESSAGE.read(reader);
-    const isValid = reader.remaining === 0 && (message.encoding !== "u64" || message.value.length === 8);
-    return isValid ? message : undefined;
+    if (message.encoding === "u64" && message.value.length !== 8) return undefined;
+    if (reader.remaining === 0) return message;
+    const controls = MESSAGE_CONTROLS.read(reader);
+    return reader.remaining === 0 ? Object.assign(message, { controls }) : undefined;
   } catch (error) {
     if (error instanceof PackraftError) return undefined;
     throw error;
@@ -162,6 +176,18 @@ export const QUEUE_ACTIVITY: Schema<QueueActivity> = record({
 export type MessageId = { readonly version: number; readonly position: number };
 /** Schema for {@linkcode MessageId}. */
 export const MESSAGE_ID: Schema<MessageId> = record({ version: varint, position: varint });
+
+/** An enqueue that added nothing, because another message holds its deduplication id. */
+export type Duplicate = {
+  /** The enqueue's 0-based position among those of its transaction. */
+  readonly position: number;
+  /** The message that holds the id. */
+  readonly id: MessageId;
+};
+/** Schema for {@linkcode Duplicate}. */
+export const DUPLICATE: Schema<Duplicate> = record({ position: varint, id: MESSAGE_ID });
+/** Schema for the duplicates of a transaction. If there are any, they follow its `AtomicResult`. */
+export const DUPLICATES: Schema<readonly Duplicate[]> = list(DUPLICATE, { max: MAX_DEDUPLICATED_ENQUEUES });
 
 /** What a consumer does with a message that it has claimed. */
 export type ClaimUpdate = {
@@ -280,8 +306,7 @@ export type MessageListing = {
   /** Messages that entered the state after this version are left out. */
   readonly upToVersion: number;
 };
-/** Schema for {@linkcode MessageListing}. */
-export const MESSAGE_LISTING: Schema<MessageListing> = record({
+const LISTING_FIELDS = {
   database: DATABASE_NAME,
   queue: QUEUE_KEY,
   state: oneOf("ready", "delayed", "claimed", "failed"),
@@ -289,12 +314,38 @@ export const MESSAGE_LISTING: Schema<MessageListing> = record({
   reverse: bool,
   limit: varint,
   upToVersion: varint,
-});
+};
+/** Schema for {@linkcode MessageListing}. */
+export const MESSAGE_LISTING: Schema<MessageListing> = record(LISTING_FIELDS);
+
+/** Reads one page of a group's messages in a state, in the group's order. `start` is a "member" key. */
+export type GroupListing = MessageListing & { readonly group: Uint8Array };
+/** Schema for {@linkcode GroupListing}. */
+export const GROUP_LISTING: Schema<GroupListing> = record({ ...LISTING_FIELDS, group: GROUP_NAME });
 
 /** Identifies a queue. */
 export type QueueName = { readonly database: string; readonly queue: Uint8Array };
 /** Schema for {@linkcode QueueName}. */
 export const QUEUE_NAME: Schema<QueueName> = record({ database: DATABASE_NAME, queue: QUEUE_KEY });
+
+/** Finds the `limit` groups with the most messages, among all groups or only the blocked ones. */
+export type GroupQuery = QueueName & { readonly onlyBlocked: boolean; readonly limit: number };
+/** Schema for {@linkcode GroupQuery}. */
+export const GROUP_QUERY: Schema<GroupQuery> = record({
+  database: DATABASE_NAME,
+  queue: QUEUE_KEY,
+  onlyBlocked: bool,
+  limit: varintUpTo(MAX_LISTED_GROUPS),
+});
+
+/** Changes some of a queue's settings. */
+export type ConfigureQueue = QueueName & { readonly changes: readonly SettingChange[] };
+/** Schema for {@linkcode ConfigureQueue}. */
+export const CONFIGURE_QUEUE: Schema<ConfigureQueue> = record({
+  database: DATABASE_NAME,
+  queue: QUEUE_KEY,
+  changes: SETTING_CHANGES,
+});
 
 /** A queue's statistics at one point in time. */
 export type QueueReport = OutcomeCounts & {
@@ -358,16 +409,29 @@ export const CHANGE_MESSAGES: Schema<ChangeMessages> = record({
   limit: varintUpTo(MAX_CHANGED_MESSAGES),
 });
 
+/** Deletes up to `limit` of a group's messages in `state`. */
+export type PurgeGroup = Pick<ChangeMessages, "database" | "queue" | "state" | "limit"> & {
+  readonly group: Uint8Array;
+};
+/** Schema for {@linkcode PurgeGroup}. */
+export const PURGE_GROUP: Schema<PurgeGroup> = record({
+  database: DATABASE_NAME,
+  queue: QUEUE_KEY,
+  group: GROUP_NAME,
+  state: oneOf("any", "ready", "delayed", "claimed", "failed"),
+  limit: varintUpTo(MAX_CHANGED_MESSAGES),
+});
+
 /**
- * The result of a `consume` or `changeMessages` command. In the response, it follows the `AtomicResult` if
- * the command succeeded.
+ * The result of a `consume`, `changeMessages` or `purgeGroup` command. In the response, it follows the
+ * `AtomicResult` if the command succeeded.
  */
 export type QueueResult = {
   /** The number of messages claimed or changed. */
   readonly count: number;
   /**
-   * Whether ready messages remain, apart from those suspected of crashing their consumers. `hasSuspects`
-   * tells whether any of those remain.
+   * Whether more messages can be claimed now, apart from those suspected of crashing their consumers.
+   * `hasSuspects` tells whether any of those can.
    */
   readonly hasReady: boolean;
   readonly hasSuspects: boolean;
@@ -375,7 +439,7 @@ export type QueueResult = {
   readonly lost: readonly number[];
   /** The suspect message that was claimed, if any. */
   readonly suspects: readonly MessageId[];
-  /** For `changeMessages`, the number of messages that are still in the command's `state`. */
+  /** Except for `consume`, the number of messages that are still in the command's `state`. */
   readonly remaining: number;
 };
 /** Schema for {@linkcode QueueResult}. */

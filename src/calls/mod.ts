@@ -127,6 +127,7 @@ export {
   describeMessage,
   encodePayload,
   ENQUEUE_OPTIONS,
+  type Enqueued,
   type EnqueueOptions,
   formatJobError,
   formatMessageId,
@@ -138,6 +139,20 @@ export {
   type QueueStats,
   RetryLaterError,
 } from "./queue_calls.ts";
+export {
+  type ControlOptions,
+  decodeControls,
+  type Deduplication,
+  DEDUPLICATION_ENDS,
+  encodeConfiguration,
+  encodeGroup,
+  type GroupInfo,
+  MAX_FAILED_RETENTION_MS,
+  MAX_QUEUE_LIMIT,
+  type QueueConfiguration,
+  type QueueSettings,
+  type RateLimit,
+} from "./queue_controls.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
 export { isTransient, REJECTION_MESSAGES, toRejectedError } from "./rejections.ts";
 export type { QueueClock } from "./session/write_queue.ts";

@@ -14,6 +14,8 @@ import {
   type Codec,
   DATABASE_REPORT,
   type DatabaseReport,
+  type Duplicate,
+  DUPLICATES,
   type HistoryEntry,
   LEASE_REPORT,
   type LeaseReport,
@@ -83,6 +85,8 @@ export interface SubmitResult {
 export interface WriteResult {
   readonly version: number;
   readonly result: AtomicResult;
+  /** The enqueues that added nothing, if there are any. */
+  readonly duplicates?: readonly Duplicate[];
 }
 
 /** One decoded subscription response. */
@@ -140,7 +144,13 @@ export abstract class StoreCalls {
     options?: SubmitOptions,
   ): Promise<WriteResult> {
     const { result, index } = await this.submit(name, fields, options);
-    return { version: index, result: decodeResult(ATOMIC_RESULT, result) };
+    const read = (reader: ByteReader): WriteResult => {
+      const written = { version: index, result: ATOMIC_RESULT.read(reader) };
+      return name === "atomic" && reader.remaining > 0
+        ? { ...written, duplicates: DUPLICATES.read(reader) }
+        : written;
+    };
+    return decodeResult({ read }, result);
   }
 
   /** Takes a lock or joins its queue. `version` is the contender's fencing token. */

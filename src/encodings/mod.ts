@@ -37,7 +37,9 @@ export { decodeV8 } from "./v8_reader.ts";
 export { encodeJsonAsV8, encodeV8, MAX_V8_DEPTH } from "./v8_writer.ts";
 export { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "./v8_tags.ts";
 export {
+  continueRange,
   encodeQueueName,
+  encodeSubqueueName,
   type MessageLocation,
   QUEUE_SECTIONS,
   QUEUE_STATES,

@@ -13,6 +13,7 @@ import {
   ByteArena,
   ByteReader,
   ETCD_DATABASE,
+  FEATURE_LEVELS,
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
@@ -26,6 +27,7 @@ import {
   type CommandContext,
   type EntryContext,
   type LoggedTime,
+  NO_QUEUES,
   NO_RESULT,
   PAUSE,
   type QueueHealth,
@@ -89,6 +91,8 @@ export class KeyValueMachine implements StateMachine {
    * `ReplicatedState.estimateElapsedMs`.
    */
   estimateElapsedMs: () => number = () => 0;
+  /** Returns the cluster's feature level as of the last applied entry, on which some effects depend. */
+  getFeatureLevel: () => number = () => FEATURE_LEVELS.length;
   /**
    * Descriptions of the parts of the last restored state that did not match their snapshot's digests or
    * metadata. Normally empty.
@@ -102,7 +106,7 @@ export class KeyValueMachine implements StateMachine {
   /** The state, without the check that it is readable. It may reflect only part of a long command. */
   #uncheckedState: KeyValueState;
   #totalsAtStart: Totals | undefined;
-  #lastQueueHealth: QueueHealth = { fullestQueuePercent: 0, failedMessages: 0 };
+  #lastQueueHealth: QueueHealth = NO_QUEUES;
   /** The arena from which reads allocate the copies that they return. */
   readonly #copies = new ByteArena();
 
@@ -167,6 +171,7 @@ export class KeyValueMachine implements StateMachine {
       retainedData: this.#retainedData,
       estimateElapsedMs: () => this.estimateElapsedMs(),
       getQuotaBytes: () => this.quota.effectiveBytes,
+      getFeatureLevel: () => this.getFeatureLevel(),
     });
   }
 

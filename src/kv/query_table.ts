@@ -14,7 +14,14 @@ import {
 } from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
 import { coversTransaction, type KeyAccess } from "./key_access.ts";
-import { listMessages, queryMessage, queryStats } from "./queues/reads.ts";
+import {
+  listGroupMessages,
+  listGroups,
+  listMessages,
+  queryMessage,
+  querySettings,
+  queryStats,
+} from "./queues/reads.ts";
 import { listDatabases, listLeases, queryIfSmall, queryMany, queryRanges } from "./reads.ts";
 import type { KeyValueState } from "./state.ts";
 
@@ -72,6 +79,9 @@ const QUERIES: { readonly [Name in keyof StoreQueries]: Row<StoreQueries[Name]> 
   queueMessage: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryMessage },
   queueMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listMessages },
   queueStats: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryStats },
+  queueSettings: { role: "read", keys: ({ queue }, may) => may.key(queue), run: querySettings },
+  queueGroups: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listGroups },
+  groupMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listGroupMessages },
   aliasedLeases: {
     role: "read",
     keys: (query, may) => query.alias === 0n ? may.allKeys() : may.anyKey() && query.ranges.every(may.range),

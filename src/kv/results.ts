@@ -9,6 +9,8 @@ import {
   ByteArena,
   ByteWriter,
   type Codec,
+  type Duplicate,
+  DUPLICATES,
   HISTORY_RESULT,
   type HistoryResult,
   LOCK_RESULT,
@@ -37,9 +39,13 @@ export const DONE = encodeResult({});
 /** The result of an unknown or malformed command, which has no effect. */
 export const INVALID_COMMAND = encodeRejection("invalidCommand");
 
-export function encodeResult(result: Partial<AtomicResult>): Uint8Array {
+export function encodeResult(
+  result: Partial<AtomicResult>,
+  duplicates: readonly Duplicate[] = [],
+): Uint8Array {
   const writer = new ByteWriter(16);
   ATOMIC_RESULT.write(writer, { ...DEFAULT_RESULT, ...result });
+  if (duplicates.length > 0) DUPLICATES.write(writer, duplicates);
   return writer.finish();
 }
 

@@ -22,6 +22,7 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     const machine = new KeyValueMachine(hashSeed, changeLogBytes, limits);
     super(machine, sessions, new KeyValueRequests(machine), machine.slicer);
     machine.quota = this.quotas;
+    machine.getFeatureLevel = () => this.configuration?.levels?.length ?? 0;
     machine.estimateElapsedMs = () => this.estimateElapsedMs();
   }
 

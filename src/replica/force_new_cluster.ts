@@ -117,7 +117,10 @@ export function writeNewCluster(
     clusterUid,
   });
   const { index, term } = configuration;
-  store.continueAfter(isRelocated ? { ...configuration, hasAddresses: false } : configuration, skipped);
+  // Start at this build's feature level. Otherwise the first entry would advance the time under an older
+  // level's rules, which for example delete the failed jobs of a backup that is over 14 days old.
+  const levels = store.levels.length > (configuration.levels?.length ?? 0) && { levels: store.levels };
+  store.continueAfter({ ...configuration, ...levels, ...isRelocated && { hasAddresses: false } }, skipped);
   const emptyState = { machineName: store.machineName, restore: () => {} };
   const directory = DataDirectory.open(fileSystem, path, { clusterId, node }, { generateId }, emptyState);
   try {

@@ -10,11 +10,10 @@
  *
  * @module
  */
-import { QUEUE_DATABASE, type QueueReport } from "../../../packraft/mod.ts";
+import { type ControlReport, QUEUE_DATABASE, type QueueReport } from "../../../packraft/mod.ts";
 import type { QueueHealth } from "../../state_machine/mod.ts";
-import { openQueue, reportQueue } from "./reads.ts";
-import { parseQueueKeys, type QueueSpace, type QueueSummary } from "./space.ts";
-import { measureSpace, type State } from "./transitions.ts";
+import { openQueue, reportControls, reportQueue } from "./reads.ts";
+import { measureSpace, parseQueueKeys, type QueueSpace, type QueueSummary, type State } from "./space.ts";
 import { StoredQueue } from "./stored_queue.ts";
 
 /**
@@ -25,7 +24,7 @@ const MAX_RANKED_QUEUES = 10_000;
 const MAX_AGE_LOOKUPS = 500;
 const MAX_REPORTED_QUEUES = 100;
 
-export interface NamedQueueReport extends QueueReport {
+export interface NamedQueueReport extends QueueReport, ControlReport {
   readonly database: string;
   readonly name: string;
   /** When the queue last dropped a failed message at the end of its retention, as a Unix time. */
@@ -47,6 +46,8 @@ export function assessQueues(state: State): QueueHealth {
   return {
     fullestQueuePercent: Math.min(100, Math.floor(100 * measureFullness(space))),
     failedMessages: space.usage.failedCount,
+    pausedQueues: space.usage.pausedCount,
+    blockedGroups: space.usage.blockedGroupCount,
   };
 }
 
@@ -83,6 +84,7 @@ export function reportQueues(state: State): QueueMetrics {
     rankByAge(state, ranked),
     rank(ranked, ({ failedCount, lastFailureVersion }) => failedCount > 0 ? lastFailureVersion : 0),
     rank(ranked, ({ lastDropVersion }) => lastDropVersion),
+    rank(ranked, ({ isPaused, readyCount }) => isPaused ? 1 + readyCount : 0),
   ];
   // Always report the largest queue, even if `ranked` was full and left it out. The node's status warns when
   // that queue is nearly full.
@@ -100,6 +102,7 @@ export function reportQueues(state: State): QueueMetrics {
       name: keys.name,
       lastDropMs: openQueue(state, keys)?.lastDropMs,
       ...reportQueue(state, keys),
+      ...reportControls(state, keys),
     }));
   return { queues, unmonitoredCount };
 }
@@ -110,18 +113,19 @@ function rank(queues: readonly QueueSummary[], severity: (queue: QueueSummary) =
 }
 
 /**
- * Ranks queues by the age of their oldest ready message, oldest first. A summary overstates that age once
- * workers have taken the oldest message, so this looks up the true age of the queues that seem oldest, and
- * corrects their summaries. If there are too many to look up, later scrapes reach the others.
+ * Ranks the queues that are not paused by the age of their oldest ready message, oldest first. A summary
+ * overstates that age once workers have taken the oldest message, so this looks up the true age of the queues
+ * that seem oldest, and corrects their summaries. If there are too many to look up, later scrapes reach the others.
  */
 function rankByAge({ databases, now }: State, queues: readonly QueueSummary[]): QueueSummary[] {
   const entries = databases.get(QUEUE_DATABASE)?.entries;
   if (entries === undefined) return [];
   const oldestFirst = (a: QueueSummary, b: QueueSummary) => a.minReadySinceMs - b.minReadySinceMs;
-  const oldest = queues.filter(({ readyCount }) => readyCount > 0).sort(oldestFirst).slice(
-    0,
-    MAX_AGE_LOOKUPS,
-  );
+  const oldest = queues.filter(({ readyCount, isPaused }) => readyCount > 0 && !isPaused).sort(oldestFirst)
+    .slice(
+      0,
+      MAX_AGE_LOOKUPS,
+    );
   for (const queue of oldest) {
     queue.minReadySinceMs = new StoredQueue(entries, parseQueueKeys(queue), now).readySinceMs;
   }

@@ -16,9 +16,21 @@
  *
  * @module
  */
-import { ByteReader, DELIVERIES, type KeyValue } from "../../../packraft/mod.ts";
+import {
+  ByteReader,
+  DELIVERIES,
+  type KeyValue,
+  QUEUE_DATABASE,
+  record,
+  STORED_SETTINGS,
+  type TypeOf,
+  varint,
+} from "../../../packraft/mod.ts";
 import { QueueKeys } from "../../encodings/mod.ts";
-import { computeEntryBytes, EXPIRY_OVERHEAD_BYTES } from "../quota.ts";
+import type { Databases } from "../engine/databases.ts";
+import type { StoreTime } from "../expiry/leases.ts";
+import type { Histories } from "../history/histories.ts";
+import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, EXPIRY_OVERHEAD_BYTES } from "../quota.ts";
 
 const RESERVE_FRACTION = 1 / 8;
 const QUEUE_FRACTION = 2 / 3;
@@ -45,15 +57,50 @@ const DELIVERIES_BYTES = 40 + SHORT_ERROR_BYTES;
  */
 export const MESSAGE_HEADROOM_BYTES = EXPIRY_OVERHEAD_BYTES + DELIVERIES_BYTES;
 
+/**
+ * An upper bound for the size of a queue entry's key and value, apart from the queue's marker key (its
+ * database and name), the encoded message, and the name of a group or a deduplication id.
+ */
+export const METADATA_BYTES = 48;
+
+/** The value of a queue's "subqueues" key, which exists while the queue has any. */
+export const SUBQUEUE_TOTALS = record({
+  count: varint,
+  /** The last number that was given to a turn. */
+  lastTurn: varint,
+  /** The turn of the messages that are in no subqueue. */
+  ordinaryTurn: varint,
+  waiting: varint,
+  blockedGroups: varint,
+});
+export type SubqueueTotals = TypeOf<typeof SUBQUEUE_TOTALS>;
+
+/** The part of the store's state that queues use. */
+export interface State {
+  readonly databases: Databases;
+  readonly histories: Histories;
+  readonly now: StoreTime;
+  readonly featureLevel: number;
+  readonly usedBytes: number;
+  readonly quotaBytes: number;
+}
+
 export type StatisticsKind = "activity" | "totals";
 
-/** What a node knows about a queue without reading it. Only `bytes` may affect the replicated state. */
+/**
+ * What a node knows about a queue without reading it. The times and versions depend on when the node loaded
+ * its snapshot, so they must not affect the replicated state.
+ */
 export class QueueSummary {
   /** The queue's marker key (its database and name), as a string with one character for each byte. */
   readonly id: string;
   entryCount = 0;
   /** The queue's quota usage, without its statistics and the headroom reserved for its messages to grow. */
   bytes = 0;
+  /** The number of keys for settings, subqueues and deduplication. If it is 0, none needs to be looked up. */
+  controlCount = 0;
+  isPaused = false;
+  claimedCount = 0;
   readyCount = 0;
   /** No ready message is older than this Unix time. Removing the oldest one does not update it. */
   minReadySinceMs = Infinity;
@@ -83,6 +130,8 @@ export class QueueUsage {
   readonly statisticsBytes: Record<StatisticsKind, number> = { activity: 0, totals: 0 };
   /** The number of failed messages in all queues. */
   failedCount = 0;
+  pausedCount = 0;
+  blockedGroupCount = 0;
   /**
    * The queues that have entries, by id. The queue in `#current` is added or removed only by `#saveCurrent`.
    */
@@ -109,10 +158,19 @@ export class QueueUsage {
     } else {
       const isMessage = part === "ready" || part === "delayed" || part === "claimed" || part === "failed";
       if (isMessage) headroomBytes = measureHeadroom(value, hasExpiry);
+      // A subqueue gets a turn when its next message can start, which cannot be rejected either. The turn's
+      // space is therefore set aside for as long as the subqueue exists.
+      else if (part === "subqueue") {
+        headroomBytes = computeEntryBytes(keys.marker.length + METADATA_BYTES, false);
+      } else if (part === "ordinaryTurn" || part === "suspectTurn") headroomBytes = -bytes;
       queue.bytes += sign * bytes;
     }
     this.reservedBytes += sign * (bytes + headroomBytes);
     queue.entryCount += sign;
+    if (part === "claimed") queue.claimedCount += sign;
+    else if (part === "settings" || part === "subqueue" || part === "subqueues" || part === "deduplication") {
+      queue.controlCount += sign;
+    }
 
     // The counters below are only for monitoring, and do not affect space limits.
     if (part === "ready") {
@@ -125,11 +183,20 @@ export class QueueUsage {
       queue.lastFailureVersion = Math.max(queue.lastFailureVersion, version);
     } else if (part === "totals") {
       queue.lastDropVersion = sign === 1 ? version : 0;
+    } else if (part === "subqueues") {
+      this.blockedGroupCount += sign * SUBQUEUE_TOTALS.read(new ByteReader(value)).blockedGroups;
+    } else if (part === "settings" && STORED_SETTINGS.read(new ByteReader(value)).isPaused) {
+      this.pausedCount += sign;
+      queue.isPaused = sign === 1;
     }
   }
 
-  measure({ marker }: QueueKeys): number {
-    return this.#select(marker).queue.bytes;
+  summarize({ marker }: QueueKeys): Readonly<QueueSummary> {
+    return this.#select(marker).queue;
+  }
+
+  measure(keys: QueueKeys): number {
+    return this.summarize(keys).bytes;
   }
 
   listQueues(): Iterable<QueueSummary> {
@@ -175,6 +242,11 @@ function measureDeliveries(value: Uint8Array): number {
   const reader = new ByteReader(value);
   DELIVERIES.read(reader);
   return reader.offset;
+}
+
+export function measureSpace({ databases, usedBytes, quotaBytes }: State): QueueSpace {
+  const ordinaryBytes = usedBytes - databases.queueBytes + DATABASE_OVERHEAD_BYTES;
+  return new QueueSpace(quotaBytes, ordinaryBytes, databases.get(QUEUE_DATABASE)?.entries.queueUsage);
 }
 
 /** Computes how much of the storage quota each queue may use, given the store's current usage. */

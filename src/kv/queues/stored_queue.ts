@@ -1,9 +1,6 @@
 /**
- * The storage of one queue (see `queue_keys.ts`). It keeps the index and the marker in step with the
- * messages.
- *
- * Unless the marker is set, there is a "wake" key for each ready message. No message therefore depends on the
- * list of idle consumers, which may be incomplete or name dead ones.
+ * The storage of one queue (see `queue_keys.ts`). Whenever a message moves, it keeps the index, the subqueues,
+ * the deduplication ids and the waking of consumers in step.
  *
  * @module
  */
@@ -11,15 +8,18 @@ import {
   ByteArena,
   ByteReader,
   ByteWriter,
-  type Consume,
   DELIVERIES,
   type Deliveries,
+  DENO_FAILED_RETENTION_MS,
   FAILURE_TOTALS,
   type FailureTotals,
-  KEY_VALUE_PAIR,
+  MESSAGE_CONTROLS,
+  MESSAGE_ID,
+  type MessageControls,
   type MessageId,
   type OutcomeCounts,
   QUEUE_ACTIVITY,
+  QUEUE_MESSAGE,
   type QueueActivity,
 } from "../../../packraft/mod.ts";
 import {
@@ -30,212 +30,220 @@ import {
   QueueKeys,
   type QueueSection,
   type QueueState,
+  toQueueState,
 } from "../../encodings/mod.ts";
-import { hashBytes } from "../../state_machine/mod.ts";
-import { type EntryStore, type EntryView, splitEntry } from "../engine/entry_store.ts";
-import { ELAPSED, type ExpirySpec } from "../expiry/key_expiry.ts";
-import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
-import { encodeRecord } from "../results.ts";
+import type { EntryStore } from "../engine/entry_store.ts";
+import type { ExpirySpec } from "../expiry/key_expiry.ts";
+import type { StoreTime } from "../expiry/leases.ts";
+import { QueueEntries } from "./entries.ts";
+import { QueueLimits } from "./limits.ts";
+import { isSubqueued, isSuspect, Subqueues } from "./subqueues.ts";
+import { Wakeups } from "./wakeups.ts";
 
-/** How long a failed message is kept: 14 days. */
-export const FAILED_RETENTION_MS = 14 * 86_400_000;
 /**
  * How long a queue's count of dropped messages is kept after the last drop. The count outlives the failed
  * messages, but an abandoned queue eventually leaves nothing behind.
  */
-const TOTALS_RETENTION_MS = 2 * FAILED_RETENTION_MS;
-/**
- * How long a woken consumer has to respond before another is woken. After `WAKE_ATTEMPTS` consumers have not
- * responded, all are woken. The attempts take under a second in total.
- */
-const WAKE_TIMEOUT_MS = 300;
-const WAKE_ATTEMPTS = 2;
-/** The maximum length of a queue's list of idle consumers, which bounds the work of clearing the list. */
-const MAX_IDLE_CONSUMERS = 1_000;
-/**
- * The longest that a consumer stays in a queue's list of idle consumers: one day. It bounds how long a dead
- * consumer's entry uses space.
- */
-const MAX_IDLE_MS = 86_400_000;
+const TOTALS_RETENTION_MS = 2 * DENO_FAILED_RETENTION_MS;
 /**
  * How long a queue's activity counts are kept after its last job. Two days are enough to keep the counts of a
  * daily job.
  */
 const ACTIVITY_RETENTION_MS = 2 * 86_400_000;
+const READY_SECTIONS = ["suspect", "ordinary", "subqueued"] as const;
 const EMPTY: Uint8Array = new Uint8Array();
 
 export interface StoredMessage {
   readonly deliveries: Deliveries;
   /** The encoded `QueueMessage`. */
   readonly body: Uint8Array;
+  readonly controls: MessageControls | undefined;
 }
 
+/** Where a message moves. `isFront` keeps a message with a priority ahead of the others with that priority. */
+type Destination = MessageLocation & { readonly isFront?: boolean };
+
 /**
- * Reads and writes the keys of one queue. An instance is valid for one command. A message whose key has
- * expired counts as present until the expiry is processed.
+ * Reads and writes the keys of one queue. An instance is valid for one command, which must end with `finish`
+ * if it has moved a message. A message whose key has expired counts as present until the expiry is processed.
  */
 export class StoredQueue {
   readonly keys: QueueKeys;
-  readonly #entries: EntryStore;
-  readonly #now: StoreTime;
+  readonly entries: QueueEntries;
+  readonly limits: QueueLimits;
+  readonly subqueues: Subqueues;
+  readonly wakeups: Wakeups;
+  /** Whether this command has changed which messages are failed. */
+  hasChangedFailed = false;
 
-  constructor(entries: EntryStore, keys: QueueKeys, now: StoreTime) {
+  constructor(store: EntryStore, keys: QueueKeys, now: StoreTime) {
     this.keys = keys;
-    this.#entries = entries;
-    this.#now = now;
+    this.entries = new QueueEntries(store, keys, now);
+    this.limits = new QueueLimits(this.entries);
+    this.wakeups = new Wakeups(this.entries, this.limits);
+    this.subqueues = new Subqueues(this.entries, this.limits, this.wakeups);
   }
 
-  count(part: QueueState | "index" | "idle"): number {
-    return this.#entries.countIn(this.keys.range(part));
+  finish(): void {
+    this.subqueues.saveTotals();
+    this.wakeups.wakeDeferred();
+  }
+
+  count(part: QueueState | "index"): number {
+    return this.entries.count(this.keys.range(part));
   }
 
   first(part: QueueState | QueueSection | "index", limit: number): MessageLocation[] {
-    return (this.#entries.firstIn(this.keys.range(part), limit, Infinity) ?? []).map(({ bytes }) => {
-      const { key, value } = splitEntry(bytes);
-      return this.keys.parseLocation(key) ?? decodeIndexEntry(QueueKeys.parseId(key), value);
-    });
+    return this.entries.first(this.keys.range(part), limit).map(({ key, value }) =>
+      this.keys.parseLocation(key) ?? readIndexEntry(QueueKeys.parseId(key), new ByteReader(value))
+    );
   }
 
   find(id: MessageId): MessageLocation | undefined {
-    const value = this.#entries.get(this.keys.index(id), this.#now);
-    const location = value && decodeIndexEntry(id, value);
+    const value = this.entries.get(this.keys.index(id));
+    const location = value && readIndexEntry(id, new ByteReader(value));
     // Check that the message still exists. A database's queues are deleted in batches, so an index entry can
     // outlive its message.
-    return location && this.measure(location) > 0 ? location : undefined;
+    return location && this.has(location) ? location : undefined;
+  }
+
+  /** The id of the message that holds a deduplication id. */
+  findHolder(deduplicationId: Uint8Array): MessageId | undefined {
+    const id = this.entries.read(this.keys.deduplication(deduplicationId), MESSAGE_ID);
+    return id && this.find(id)?.id;
+  }
+
+  /**
+   * How long ago a message failed. That is measured in elapsed time, so that a wrong clock deletes nothing.
+   * Only a message that failed at feature level 0 has no such record, and falls back on the wall clock.
+   */
+  measureFailedMs({ id, order }: MessageLocation): number {
+    const { now } = this.entries;
+    const reader = new ByteReader(this.entries.get(this.keys.index(id)) ?? EMPTY);
+    if (reader.remaining > 0) readIndexEntry(id, reader);
+    return reader.remaining > 0 ? now.elapsedMs - reader.varint() : now.timeMs - order;
   }
 
   /** The version at which a message last moved, or undefined if it is gone. */
   findMovedVersion(id: MessageId): number | undefined {
-    return this.#entries.peek(this.keys.index(id))?.version;
+    return this.entries.store.peek(this.keys.index(id))?.version;
   }
 
   /** When the oldest ready message became ready; Infinity if there is none. */
   get readySinceMs(): number {
-    // "ready" has two sections, each sorted by time: suspects (messages that may crash their consumer), then
-    // ordinary messages. The second lookup is needed only if there is a suspect.
-    const [first] = this.first("ready", 1);
-    const [ordinary] = first?.section === "suspect" ? this.first("ordinary", 1) : [];
-    return Math.min(first?.order ?? Infinity, ordinary?.order ?? Infinity);
+    return Math.min(...READY_SECTIONS.map((section) => this.first(section, 1)[0]?.order ?? Infinity));
   }
 
-  /** The quota usage of a message, without its index entry. */
-  measure(location: MessageLocation): number {
-    return this.#entries.measureKey(this.keys.message(location));
+  has(location: MessageLocation): boolean {
+    return this.entries.store.measureKey(this.keys.message(location)) > 0;
   }
 
   read(location: MessageLocation): StoredMessage {
-    const { value } = splitEntry((this.#entries.peek(this.keys.message(location)) as EntryView).bytes);
+    const value = arena.copy(this.entries.get(this.keys.message(location)) as Uint8Array);
     const reader = new ByteReader(value);
     const deliveries = DELIVERIES.read(reader);
-    return { deliveries, body: arena.copy(value.subarray(value.length - reader.remaining)) };
+    const start = reader.offset;
+    if (!this.entries.hasControls) return { deliveries, body: value.subarray(start), controls: undefined };
+    QUEUE_MESSAGE.read(reader);
+    const body = value.subarray(start, reader.offset);
+    return { deliveries, body, controls: reader.remaining > 0 ? MESSAGE_CONTROLS.read(reader) : undefined };
   }
 
   /**
-   * Stores a message at a new location, updates its index entry, and wakes consumers if the message is now
-   * ready.
+   * Stores a message at a new location.
    *
    * @param from undefined for a new message
    */
   move(
     from: MessageLocation | undefined,
-    to: MessageLocation,
+    to: Destination,
     message: StoredMessage,
     expiry?: ExpirySpec,
   ): void {
-    if (from !== undefined) this.#entries.delete(this.keys.message(from), this.#now);
-    this.#write(to, message, expiry);
+    const { entries, keys } = this;
+    if (to.section === "ordinary") this.subqueues.beforeOrdinaryReady();
+    if (from !== undefined) this.#remove(from, to);
+    this.#write(to, message.controls ? this.#moveControls(to.id, from, to, message) : message, expiry);
     valueWriter.reset();
     valueWriter.u8(QUEUE_SECTIONS.indexOf(to.section));
     valueWriter.varint(to.order);
-    putEntry(this.#entries, this.keys.index(to.id), valueWriter.view(), this.#now);
-    if (to.section === "ordinary") this.wakeConsumer();
+    // At feature level 0, a failed message has an expiry instead.
+    if (to.section === "failed" && expiry === undefined) valueWriter.varint(entries.now.elapsedMs);
+    entries.put(keys.index(to.id), valueWriter.view());
+    if (to.section === "failed") this.hasChangedFailed = true;
+    if (to.section === "ordinary") this.wakeups.wakeOne();
     // A suspect (a message that may crash its consumer) must run alone. Only the consumers know which of them
-    // is free to do that, so wake all of them. Passing 0 skips the attempts to wake just one.
-    if (to.section === "suspect") this.wakeConsumer(0);
-  }
-
-  #write(location: MessageLocation, { deliveries, body }: StoredMessage, expiry?: ExpirySpec): void {
-    valueWriter.reset();
-    DELIVERIES.write(valueWriter, deliveries);
-    valueWriter.raw(body);
-    putEntry(this.#entries, this.keys.message(location), valueWriter.view(), this.#now, expiry);
-  }
-
-  /** If a message is ready, wakes the consumer that has been idle longest, or failing that, all of them. */
-  wakeConsumer(attemptsLeft = WAKE_ATTEMPTS): void {
-    const entries = this.#entries;
-    const { keys } = this;
-    const now = this.#now;
-    if (entries.versionOf(keys.marker, now) > 0 || !this.#hasAny("ready")) return;
-    // Wake one idle consumer by writing its `wake` key. With no attempts left, many idle consumers may be
-    // dead, so this loop empties their list instead. The marker key, which all consumers watch, is then set
-    // below. That wakes the live ones, which add themselves to the list again.
-    for (let idle; (idle = entries.firstIn(keys.range("idle"), 1, Infinity)?.[0]);) {
-      const { key } = splitEntry(idle.bytes);
-      const wake = keys.wake(QueueKeys.parseConsumer(key));
-      if (entries.delete(key, now) && attemptsLeft > 0 && entries.peek(wake) === undefined) {
-        return putEntry(
-          entries,
-          wake,
-          Uint8Array.of(attemptsLeft - 1),
-          now,
-          this.expireAfter(WAKE_TIMEOUT_MS),
-        );
-      }
-    }
-    putEntry(entries, keys.marker, EMPTY, now);
-  }
-
-  addIdleConsumer({ consumer, idleMs }: Consume): void {
-    if (this.count("idle") >= MAX_IDLE_CONSUMERS) return;
-    putEntry(
-      this.#entries,
-      this.keys.idle(this.#now.index, consumer),
-      EMPTY,
-      this.#now,
-      this.expireAfter(Math.min(idleMs, MAX_IDLE_MS)),
-    );
-  }
-
-  /** Removes a consumer from the list of idle consumers. Returns whether the consumer had been woken. */
-  removeIdleConsumer({ consumer, idleVersion }: Consume): boolean {
-    const wake = this.keys.wake(consumer);
-    const wasWoken = this.#entries.peek(wake) !== undefined;
-    this.#entries.delete(wake, this.#now);
-    this.#entries.delete(this.keys.idle(idleVersion, consumer), this.#now);
-    return wasWoken;
+    // is free to do that, so wake all of them.
+    if (to.section === "suspect") this.wakeups.wakeAll();
   }
 
   /**
-   * Changes a message's deliveries without moving it. Its index entry keeps its version, which listings rely
-   * on.
+   * Changes a message's deliveries or expiry without moving it. Its index entry keeps its version, which
+   * listings rely on.
    */
-  rewrite(location: MessageLocation, message: StoredMessage): void {
-    this.#write(location, message, this.#entries.peek(this.keys.message(location))?.expiry);
+  rewrite(location: MessageLocation, message: StoredMessage, keepsExpiry = true): void {
+    const expiry = keepsExpiry ? this.entries.store.peek(this.keys.message(location))?.expiry : undefined;
+    this.#write(location, message, expiry);
   }
 
   delete(location: MessageLocation): void {
-    this.#entries.delete(this.keys.message(location), this.#now);
-    this.#entries.delete(this.keys.index(location.id), this.#now);
+    const message = this.entries.hasControls && this.has(location) ? this.read(location) : undefined;
+    this.#remove(location);
+    this.entries.delete(this.keys.index(location.id));
+    if (message?.controls) this.#moveControls(location.id, location, undefined, message);
   }
 
-  /**
-   * Reports whether ordinary and suspect messages are ready. If no ordinary message is, it also deletes the
-   * queue's marker key, because the consumer will then wait for that key to be set.
-   */
-  reportReady(): { hasReady: boolean; hasSuspects: boolean } {
-    const hasReady = this.#hasAny("ordinary");
-    if (!hasReady) this.#entries.delete(this.keys.marker, this.#now);
-    return { hasReady, hasSuspects: this.#hasAny("suspect") };
+  #remove(from: MessageLocation, to?: MessageLocation): void {
+    this.entries.delete(this.keys.message(from));
+    if (from.section === "failed") this.hasChangedFailed = true;
+    // Deleting a message that is not claimed can free capacity too, if that was reserved for it as a suspect.
+    if (to === undefined || (from.section === "claimed" && to.section !== "claimed")) this.wakeups.onFreed(1);
   }
 
-  #hasAny(section: QueueSection | "ready"): boolean {
-    return this.#entries.firstIn(this.keys.range(section), 1, Infinity)?.length === 1;
+  #write(
+    location: MessageLocation,
+    { deliveries, body, controls }: StoredMessage,
+    expiry?: ExpirySpec,
+  ): void {
+    valueWriter.reset();
+    DELIVERIES.write(valueWriter, deliveries);
+    valueWriter.raw(body);
+    if (controls !== undefined) MESSAGE_CONTROLS.write(valueWriter, controls);
+    this.entries.put(this.keys.message(location), valueWriter.view(), expiry);
+  }
+
+  /** Updates the deduplication id and the subqueue of a message that moves, and returns what to store. */
+  #moveControls(
+    id: MessageId,
+    from: MessageLocation | undefined,
+    to: Destination | undefined,
+    { deliveries, body, controls: old }: StoredMessage,
+  ): StoredMessage {
+    let controls = old as MessageControls;
+    const [fromState, toState] = [from && toQueueState(from.section), to && toQueueState(to.section)];
+    if (controls.deduplicationId.length > 0) {
+      const key = this.keys.deduplication(controls.deduplicationId);
+      if (from === undefined) this.entries.write(key, MESSAGE_ID, id);
+      else if (
+        to === undefined || toState === "failed" || (toState === "claimed" && controls.until === "started")
+      ) {
+        // The message forgets the id, so that it cannot free it again once another message holds it.
+        this.entries.delete(key);
+        controls = { ...controls, deduplicationId: EMPTY };
+      }
+    }
+    if (!isSubqueued(controls)) {
+      return { deliveries, body, controls: controls.deduplicationId.length > 0 ? controls : undefined };
+    }
+    // A message with a group keeps its position for good. Others are ordered by when they last became ready.
+    const joins = toState === "ready" &&
+      (controls.sequence === 0 || (controls.group.length === 0 && !to?.isFront));
+    const move = { id, from: fromState, to: toState, joins, isSuspect: isSuspect(deliveries) };
+    return { deliveries, body, controls: this.subqueues.move(controls, move) };
   }
 
   get totals(): FailureTotals {
-    const value = this.#entries.get(this.keys.totals, this.#now);
-    return value ? FAILURE_TOTALS.read(new ByteReader(value)) : { droppedCount: 0 };
+    return this.entries.readUnexpired(this.keys.totals, FAILURE_TOTALS) ?? { droppedCount: 0 };
   }
 
   /**
@@ -246,8 +254,12 @@ export class StoredQueue {
   countDropped(canCreate: () => boolean): void {
     const totals = { droppedCount: this.totals.droppedCount + 1 };
     if (totals.droppedCount === 1 && !canCreate()) return;
-    const expiry = this.expireAfter(TOTALS_RETENTION_MS);
-    putEntry(this.#entries, this.keys.totals, encodeRecord(FAILURE_TOTALS, totals), this.#now, expiry);
+    this.entries.write(
+      this.keys.totals,
+      FAILURE_TOTALS,
+      totals,
+      this.entries.expireAfter(TOTALS_RETENTION_MS),
+    );
   }
 
   /**
@@ -256,19 +268,19 @@ export class StoredQueue {
    * than the truth.
    */
   get lastDropMs(): number | undefined {
-    const expiry = this.#entries.peek(this.keys.totals)?.expiry;
+    const { store, now } = this.entries;
+    const expiry = store.peek(this.keys.totals)?.expiry;
     if (expiry === undefined) return undefined;
-    const ageMs = this.#now.elapsedMs - (expiry.atMs - TOTALS_RETENTION_MS);
-    return this.#now.timeMs - ageMs;
+    const ageMs = now.elapsedMs - (expiry.atMs - TOTALS_RETENTION_MS);
+    return now.timeMs - ageMs;
   }
 
   clearDropped(): void {
-    this.#entries.delete(this.keys.totals, this.#now);
+    this.entries.delete(this.keys.totals);
   }
 
   get activity(): QueueActivity | undefined {
-    const value = this.#entries.get(this.keys.activity, this.#now);
-    return value && QUEUE_ACTIVITY.read(new ByteReader(value));
+    return this.entries.readUnexpired(this.keys.activity, QUEUE_ACTIVITY);
   }
 
   /**
@@ -279,47 +291,24 @@ export class StoredQueue {
   countOutcomes(outcomes: OutcomeCounts, canCreate: () => boolean): void {
     const { activity } = this;
     if (activity === undefined && !canCreate()) return;
-    const value = encodeRecord(
-      QUEUE_ACTIVITY,
-      addOutcomes(activity ?? NO_ACTIVITY, outcomes, this.#now.timeMs),
-    );
-    putEntry(this.#entries, this.keys.activity, value, this.#now, this.expireAfter(ACTIVITY_RETENTION_MS));
+    const { entries } = this;
+    const sum = addOutcomes(activity ?? NO_ACTIVITY, outcomes, entries.now.timeMs);
+    entries.write(this.keys.activity, QUEUE_ACTIVITY, sum, entries.expireAfter(ACTIVITY_RETENTION_MS));
   }
 
   clearActivity(): void {
-    this.#entries.delete(this.keys.activity, this.#now);
-  }
-
-  /** An expiry `ttlMs` from now. It is in elapsed time, which does not advance while there is no leader. */
-  expireAfter(ttlMs: number): ExpirySpec {
-    return { kind: ELAPSED, atMs: expiryAfter(this.#now.elapsedMs, ttlMs), lease: undefined };
+    this.entries.delete(this.keys.activity);
   }
 }
 
 /**
- * Decodes a message's location from its index entry, whose value is a byte for the section and a varint for
- * the order.
+ * Reads a message's location from its index entry, whose value is a byte for the section and a varint for the
+ * order. For a failed message, a varint with the elapsed time of the failure follows.
  */
-function decodeIndexEntry(id: MessageId, value: Uint8Array): MessageLocation {
-  const reader = new ByteReader(value);
+function readIndexEntry(id: MessageId, reader: ByteReader): MessageLocation {
   return { section: QUEUE_SECTIONS[reader.u8()] as QueueSection, order: reader.varint(), id };
 }
 
 // These buffers are safe to reuse, because the store copies its input.
 const valueWriter = new ByteWriter(4_096);
-const entryWriter = new ByteWriter(4_096);
 const arena = new ByteArena();
-
-export function putEntry(
-  entries: EntryStore,
-  key: Uint8Array,
-  value: Uint8Array,
-  now: StoreTime,
-  expiry?: ExpirySpec,
-  encoding = 0,
-): void {
-  entryWriter.reset();
-  KEY_VALUE_PAIR.write(entryWriter, { key, value });
-  const entry = entryWriter.view();
-  entries.put(entry, hashBytes(entry), now.index, encoding, expiry);
-}

@@ -12,48 +12,47 @@
 import {
   type ChangeMessages,
   type ClaimUpdate,
-  compareBytes,
+  type ConfigureQueue,
   type Consume,
   decodeQueueMessage,
+  DEFAULT_SETTINGS,
   type Deliveries,
-  DENO_QUEUE_LIMITS,
+  DENO_FAILED_RETENTION_MS,
   MAX_LAPSES,
-  MAX_QUEUE_DELAY_MS,
   type MessageId,
-  type Mutation,
+  type PurgeGroup,
+  QUEUE_CONTROLS_LEVEL,
   QUEUE_DATABASE,
   type QueueMessage,
   type QueueResult,
-  SUSPECT_LAPSES,
+  type StoredSettings,
 } from "../../../packraft/mod.ts";
-import { type MessageLocation, QueueKeys, type Sliced, toQueueState } from "../../encodings/mod.ts";
-import type { Database, Databases } from "../engine/databases.ts";
-import { ENCODINGS } from "../engine/entry_records.ts";
-import { type EntryStore, splitEntry } from "../engine/entry_store.ts";
-import { type KeyExpiry, WALL_CLOCK } from "../expiry/key_expiry.ts";
-import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
-import type { Histories } from "../history/histories.ts";
 import {
-  computeEntryBytes,
-  DATABASE_OVERHEAD_BYTES,
-  encodeQueueFullResult,
-  estimateHistoryBytes,
-} from "../quota.ts";
-import { MESSAGE_HEADROOM_BYTES, QueueSpace, SHORT_ERROR_BYTES } from "./space.ts";
-import { FAILED_RETENTION_MS, putEntry, type StoredMessage, StoredQueue } from "./stored_queue.ts";
+  encodeSubqueueName,
+  type MessageLocation,
+  QueueKeys,
+  type QueueSection,
+  type Sliced,
+  toQueueState,
+} from "../../encodings/mod.ts";
+import { ENCODINGS } from "../engine/entry_records.ts";
+import type { EntryStore } from "../engine/entry_store.ts";
+import { WALL_CLOCK } from "../expiry/key_expiry.ts";
+import { expiryAfter } from "../expiry/leases.ts";
+import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, estimateHistoryBytes } from "../quota.ts";
+import { putEntry } from "./entries.ts";
+import { measureSpace, METADATA_BYTES, SHORT_ERROR_BYTES, type State } from "./space.ts";
+import { type StoredMessage, StoredQueue } from "./stored_queue.ts";
+import { isSubqueued, isSuspect } from "./subqueues.ts";
 
 /**
  * The most bytes of messages that one command claims or retries. Moving a message copies it, and 250 of the
  * largest would be 64 MiB.
  */
 const MAX_MOVED_BYTES = 2 * 1024 * 1024;
-/**
- * An upper bound for the size of a new queue entry's key and value, apart from the queue's marker key (its
- * database and name) and the encoded `QueueMessage`.
- */
-const METADATA_BYTES = 48;
 const encoder = new TextEncoder();
-const UNDELIVERED: Deliveries = {
+const EMPTY: Uint8Array = new Uint8Array();
+export const UNDELIVERED: Deliveries = {
   attempts: 0,
   failureCount: 0,
   lapsedClaims: [],
@@ -63,143 +62,19 @@ const UNDELIVERED: Deliveries = {
 const LAPSE_ERROR =
   `its claim lapsed ${MAX_LAPSES} times: the consumer crashed, or did not extend the claim in time`;
 
-/** The part of the store's state that queues use. */
-export interface State {
-  readonly databases: Databases;
-  readonly histories: Histories;
-  readonly now: StoreTime;
-  readonly usedBytes: number;
-  readonly quotaBytes: number;
-}
-
-/** What a transaction adds to one queue. */
-export interface Growth {
-  readonly keys: QueueKeys;
-  /** The messages for this queue, each with its position among the transaction's enqueues. */
-  readonly messages: { readonly position: number; readonly mutation: Mutation }[];
-  /** An upper bound for the quota usage of the messages. */
-  bytes: number;
-}
-
-const NO_GROWTHS: readonly Growth[] = [];
-
-export function measureEnqueues(database: string, enqueues: readonly Mutation[]): readonly Growth[] {
-  if (enqueues.length === 0) return NO_GROWTHS;
-  const growths: Growth[] = [];
-  const messages = enqueues.map((mutation, position) => ({ position, mutation }));
-  for (const message of messages.sort((a, b) => compareBytes(a.mutation.key, b.mutation.key))) {
-    const { key, value, ttlMs, expiresAtMs } = message.mutation;
-    let growth = growths.at(-1);
-    if (growth === undefined || compareBytes(growth.keys.queue, key) !== 0) {
-      const keys = new QueueKeys(database, key);
-      growth = { keys, messages: [], bytes: computeEntryBytes(keys.marker.length, false) };
-      growths.push(growth);
-    }
-    const keyBytes = growth.keys.marker.length + METADATA_BYTES;
-    growth.messages.push(message);
-    growth.bytes += computeEntryBytes(keyBytes + value.length, ttlMs + expiresAtMs > 0);
-    growth.bytes += computeEntryBytes(keyBytes, false); // the message's index entry
-  }
-  return growths;
-}
-
-/** The number of bytes that a transaction's enqueues add to the store's quota usage, at most. */
-export function sumGrowths({ databases }: State, growths: readonly Growth[]): number {
-  if (growths.length === 0) return 0;
-  const overheadBytes = databases.queueBytes === 0 ? DATABASE_OVERHEAD_BYTES : 0;
-  return growths.reduce((sum, { bytes }) => sum + bytes, overheadBytes);
-}
-
-/**
- * Returns a "queue full" result if a transaction would take one of its queues over the queue's size limit, or
- * else undefined.
- */
-export function checkQueueLimits(state: State, growths: readonly Growth[]): Uint8Array | undefined {
-  if (growths.length === 0) return undefined;
-  const space = measureSpace(state);
-  let totalBytes = 0;
-  for (const { bytes, messages } of growths) totalBytes += bytes + messages.length * MESSAGE_HEADROOM_BYTES;
-  for (const { keys, bytes } of growths) {
-    const takenBytes = totalBytes - bytes;
-    if (space.canGrow(keys, bytes, takenBytes)) continue;
-    return encodeQueueFullResult(
-      space.usage.measure(keys),
-      bytes,
-      space.computeLimitBytes(keys, takenBytes),
-      keys,
-    );
-  }
-}
-
-export function measureSpace({ databases, usedBytes, quotaBytes }: State): QueueSpace {
-  const ordinaryBytes = usedBytes - databases.queueBytes + DATABASE_OVERHEAD_BYTES;
-  return new QueueSpace(quotaBytes, ordinaryBytes, databases.get(QUEUE_DATABASE)?.entries.queueUsage);
-}
-
-export function enqueue(state: State, growths: readonly Growth[]): void {
-  if (growths.length === 0) return;
-  const { databases, now } = state;
-  const queues = databases.open(QUEUE_DATABASE) as Database;
-  for (const { keys, messages } of growths) {
-    const queue = new QueueTransitions(state, queues.entries, keys);
-    for (const { position, mutation: { value, ttlMs, expiresAtMs } } of messages) {
-      // KV Connect requests give a due time (`expiresAtMs`), so Deno KV's limit on the delay applies. Other
-      // requests give a delay (`ttlMs`).
-      const delayMs = expiresAtMs > 0
-        ? Math.min(Math.max(0, expiresAtMs - now.timeMs), DENO_QUEUE_LIMITS.delayMs)
-        : Math.min(ttlMs, MAX_QUEUE_DELAY_MS);
-      queue.schedule({ version: now.index, position }, { deliveries: UNDELIVERED, body: value }, delayMs);
-    }
-  }
-  databases.updateTotals(queues);
-}
-
-/** Handles an expired key of the queue database. */
-export function expireQueueKey(state: State, entries: EntryStore, expiry: KeyExpiry): void {
-  const { key, value } = splitEntry(entries.entryAt(expiry.record).bytes);
-  const keys = QueueKeys.parse(key.slice());
-  const location = keys.parseLocation(key);
-  if (location !== undefined) return new QueueTransitions(state, entries, keys).expire(location);
-  const wakeAttempts = keys.isIn("wake", key) ? value[0] : undefined;
-  entries.deleteExpired(expiry, state.now);
-  if (wakeAttempts !== undefined) new StoredQueue(entries, keys, state.now).wakeConsumer(wakeAttempts);
-}
-
-/**
- * Whether a consume command updates each message at most once. An update rewrites its message, so a tiny
- * command that repeated an update could keep a node busy for seconds.
- */
-export function isValidConsume({ updates }: Consume): boolean {
-  return new Set(updates.map(({ id }) => `${id.version}/${id.position}`)).size === updates.length;
-}
-
-/**
- * Applies a consume command, which updates a consumer's claimed messages and claims new ones. A full store
- * does not reject the command, since consuming is what frees the space.
- */
-export function* consume(state: State, command: Consume): Sliced<QueueResult> {
-  const result = yield* openQueue(state, command).consume(command);
-  state.databases.updateTotals({ name: QUEUE_DATABASE });
-  return result;
-}
-
-export function isValidChange({ action, state, ids }: ChangeMessages): boolean {
-  return action === "delete" || state === "failed" || ids.length > 0;
-}
-
-export function changeMessages(state: State, command: ChangeMessages): QueueResult {
-  const result = openQueue(state, command).change(command);
-  state.databases.updateTotals({ name: QUEUE_DATABASE });
-  return result;
-}
-
-function openQueue(state: State, { database, queue }: Consume | ChangeMessages): QueueTransitions {
-  const { entries } = state.databases.open(QUEUE_DATABASE) as Database;
-  return new QueueTransitions(state, entries, new QueueKeys(database, queue));
+/** How long a queue keeps its failed messages; 0 for until they are retried or deleted. */
+export function findFailedRetentionMs(
+  { featureLevel }: State,
+  keys: QueueKeys,
+  settings: StoredSettings,
+): number {
+  // A Deno KV program cannot purge, so its failed messages would fill the queue in the end.
+  const hasDefault = featureLevel < QUEUE_CONTROLS_LEVEL || keys.isDenoQueue;
+  return settings.failedRetentionMs || (hasDefault ? DENO_FAILED_RETENTION_MS : 0);
 }
 
 /** Moves one queue's messages between states, for the duration of a command. */
-class QueueTransitions {
+export class QueueTransitions {
   readonly #state: State;
   readonly #queue: StoredQueue;
   /**
@@ -216,6 +91,12 @@ class QueueTransitions {
   constructor(state: State, entries: EntryStore, keys: QueueKeys) {
     this.#state = state;
     this.#queue = new StoredQueue(entries, keys, state.now);
+  }
+
+  /** Completes the command's writes. The methods that return a `QueueResult` do this themselves. */
+  finish(): void {
+    if (this.#queue.hasChangedFailed) this.#scheduleDrop();
+    this.#queue.finish();
   }
 
   /**
@@ -242,19 +123,61 @@ class QueueTransitions {
   #releaseToFront(from: MessageLocation, message: StoredMessage): void {
     const [first] = this.#queue.first("ordinary", 1);
     this.#frontOrder ??= Math.max(0, Math.min((first?.order ?? Infinity) - 1, this.#state.now.timeMs));
-    this.#queue.move(
-      from,
-      { section: chooseReadySection(message), order: this.#frontOrder, id: from.id },
-      message,
-    );
+    const to = { section: chooseReadySection(message), order: this.#frontOrder, id: from.id };
+    this.#queue.move(from, { ...to, isFront: true }, message);
   }
 
-  expire(location: MessageLocation): void {
-    if (location.section === "failed") {
-      this.#queue.delete(location);
-      return this.#queue.countDropped(() => measureSpace(this.#state).canAddStatistics("totals"));
-    }
+  /** Handles the expiry of one of the queue's keys. Returns false if the caller must just delete the key. */
+  expire(key: Uint8Array): boolean {
+    const { keys, limits, wakeups } = this.#queue;
+    const location = keys.parseLocation(key);
+    if (location !== undefined) this.#expireMessage(location);
+    else if (keys.isIn("retention", key)) {
+      const due = this.#findNextDrop();
+      if (due !== undefined && due.inMs <= 0) this.#drop(due.location);
+      else this.#scheduleDrop();
+    } else if (keys.isIn("starts", key)) {
+      limits.forgetOldStarts();
+      wakeups.onFreed(limits.capacity);
+    } else return false;
+    this.finish();
+    return true;
+  }
+
+  /** The oldest failed message, with the time until its retention ends; undefined if none is to be deleted. */
+  #findNextDrop(): { readonly location: MessageLocation; readonly inMs: number } | undefined {
+    const queue = this.#queue;
+    const retentionMs = findFailedRetentionMs(this.#state, queue.keys, queue.limits.settings);
+    const [location] = retentionMs > 0 ? queue.first("failed", 1) : [];
+    return location && { location, inMs: retentionMs - queue.measureFailedMs(location) };
+  }
+
+  /**
+   * Makes the "retention" key expire when the oldest failed message is due for deletion. With one such key for
+   * the whole queue, a new retention applies to the existing messages without rewriting them.
+   */
+  #scheduleDrop(): void {
+    if (this.#state.featureLevel < QUEUE_CONTROLS_LEVEL) return;
+    const { entries, keys } = this.#queue;
+    const due = this.#findNextDrop();
+    if (due === undefined) entries.delete(keys.single("retention"));
+    else entries.put(keys.single("retention"), EMPTY, entries.expireAfter(Math.max(0, due.inMs)));
+  }
+
+  #drop(location: MessageLocation): void {
+    this.#queue.delete(location);
+    this.#queue.countDropped(() => measureSpace(this.#state).canAddStatistics("totals"));
+  }
+
+  #expireMessage(location: MessageLocation): void {
+    const isFailed = location.section === "failed";
+    if (isFailed && this.#state.featureLevel < QUEUE_CONTROLS_LEVEL) return this.#drop(location);
     const message = this.#queue.read(location);
+    if (isFailed) {
+      // The message failed at feature level 0. From now on, the queue's own retention applies to it.
+      this.#queue.rewrite(location, message, false);
+      return this.#scheduleDrop();
+    }
     if (location.section === "delayed") return this.schedule(location, message);
     // The consumer's claim has lapsed (timed out). Leave `failureCount`, and so the retry backoff, unchanged:
     // the consumer may have crashed because of another message.
@@ -272,8 +195,8 @@ class QueueTransitions {
 
   *consume(command: Consume): Sliced<QueueResult> {
     const { updates, limit, acceptsSuspect, ttlMs, idleMs } = command;
-    const queue = this.#queue;
-    const wasWoken = queue.removeIdleConsumer(command);
+    const { limits, wakeups } = this.#queue;
+    const wasWoken = wakeups.removeIdleConsumer(command);
     const lost: number[] = [];
     for (const [position, update] of updates.entries()) {
       if (!this.#update(update, ttlMs)) lost.push(position);
@@ -282,25 +205,75 @@ class QueueTransitions {
       yield;
     }
     this.#storeOutcomes();
-    const suspects = acceptsSuspect && limit > 0 ? queue.first("suspect", 1) : [];
-    const ready = suspects.length > 0 ? suspects : queue.first("ordinary", limit);
-    const claimed = this.#moveBatch(
-      ready,
-      (from, message) => this.#claim(from, message, this.#state.now.index, ttlMs),
-    );
+    const suspects = acceptsSuspect
+      ? this.#claimNext("suspect", Math.min(1, limit, limits.capacity), ttlMs).claimed
+      : [];
+    const ordinaryLimit = suspects.length > 0 ? 0 : Math.min(limit, wakeups.ordinaryCapacity);
+    const { claimed, foundCount } = this.#claimNext("ordinary", ordinaryLimit, ttlMs);
+    wakeups.onTaken(claimed.length);
     if (limit === 0 || suspects.length > 0) {
       // This consumer takes no ordinary message now. If it was woken for one, wake another consumer instead.
-      if (wasWoken) queue.wakeConsumer();
-    } else if (ready.length < limit && idleMs > 0) {
-      if (this.#hasSpaceForKey()) queue.addIdleConsumer(command);
+      if (wasWoken) wakeups.wakeOne();
+    } else if (foundCount < limit && idleMs > 0) {
+      if (this.#hasSpaceForKey()) wakeups.addIdleConsumer(command);
     }
-    return {
-      ...queue.reportReady(),
-      count: claimed.length,
-      lost,
-      suspects: suspects.map(({ id }) => id),
-      remaining: 0,
-    };
+    const count = suspects.length + claimed.length;
+    return { ...this.#conclude(count, 0), lost, suspects: suspects.map(({ id }) => id) };
+  }
+
+  /** Claims up to `limit` messages of a kind. `foundCount` includes any that were too large for this command. */
+  #claimNext(
+    kind: "ordinary" | "suspect",
+    limit: number,
+    ttlMs: number,
+  ): { readonly claimed: readonly MessageLocation[]; readonly foundCount: number } {
+    if (limit === 0) return { claimed: [], foundCount: 0 };
+    const queue = this.#queue;
+    const others = queue.first(kind, limit);
+    const claimed = this.#moveBatch(
+      queue.subqueues.takeTurns(kind, others, limit, (id) => queue.find(id)),
+      (from, message) => this.#claim(from, message, this.#state.now.index, ttlMs),
+    );
+    queue.limits.countStarts(claimed.length);
+    return { claimed, foundCount: Math.max(others.length, claimed.length) };
+  }
+
+  #conclude(count: number, remaining: number): QueueResult {
+    this.finish();
+    const { hasReady, hasSuspects } = this.#queue.wakeups.reportReady();
+    return { count, hasReady, hasSuspects, lost: [], suspects: [], remaining };
+  }
+
+  *configure({ changes }: ConfigureQueue): Sliced {
+    const { limits, subqueues, wakeups } = this.#queue;
+    const { groupConcurrency } = limits;
+    const settings = { ...limits.settings };
+    for (const { name, value } of changes) {
+      if (name === "isPaused") settings.isPaused = value > 0;
+      else settings[name] = value;
+    }
+    if (settings.groupConcurrency === 1) settings.groupConcurrency = DEFAULT_SETTINGS.groupConcurrency;
+    limits.save(settings);
+    yield* subqueues.applyGroupConcurrency(groupConcurrency);
+    this.#scheduleDrop();
+    wakeups.onStartable(Infinity);
+    this.finish();
+  }
+
+  /**
+   * Deletes a group's first messages. With the state "any", the ready ones go first. They would start between
+   * two commands if the message that holds them back went before them.
+   */
+  purgeGroup({ group, state, limit }: PurgeGroup): QueueResult {
+    const queue = this.#queue;
+    const members = queue.keys.members(encodeSubqueueName({ group, rank: 0 }), state);
+    const keys = queue.entries.first(members, limit).map(({ key }) => key.slice());
+    for (const key of keys) {
+      const location = queue.find(QueueKeys.parseId(key));
+      if (location !== undefined) queue.delete(location);
+      queue.entries.delete(key); // in case it has outlived its message
+    }
+    return this.#conclude(keys.length, queue.entries.count(members));
   }
 
   change({ action, state, ids: [id], limit }: ChangeMessages): QueueResult {
@@ -323,7 +296,7 @@ class QueueTransitions {
     const purgesFailed = action === "delete" && id === undefined && (state === "any" || state === "failed");
     if (purgesFailed) queue.clearDropped();
     if (purgesFailed && state === "any") queue.clearActivity();
-    return { ...queue.reportReady(), count, lost: [], suspects: [], remaining: queue.count(part) };
+    return this.#conclude(count, queue.count(part));
   }
 
   /** Makes a failed or delayed message ready now. A failed message also has its delivery counts reset. */
@@ -333,44 +306,51 @@ class QueueTransitions {
 
   /** Calls `move` for the first messages that fit in `MAX_MOVED_BYTES`, and returns their old locations. */
   #moveBatch(
-    locations: MessageLocation[],
+    locations: Iterable<MessageLocation>,
     move: (from: MessageLocation, message: StoredMessage) => void,
   ): MessageLocation[] {
+    const moved: MessageLocation[] = [];
     let bytes = 0;
-    for (const [count, location] of locations.entries()) {
+    for (const location of locations) {
       const message = this.#queue.read(location);
       bytes += message.body.length + message.deliveries.lastError.length;
-      if (bytes > MAX_MOVED_BYTES) return locations.slice(0, count);
+      if (bytes > MAX_MOVED_BYTES) break;
       move(location, message);
+      moved.push(location);
     }
-    return locations;
+    return moved;
   }
 
   #claim(from: MessageLocation, message: StoredMessage, claim: number, ttlMs: number): void {
     const to = { section: "claimed", order: claim, id: from.id } as const;
     const claimed = message.deliveries.lateClaim === 0 ? message : amend(message, { lateClaim: 0 });
-    this.#queue.move(from, to, claimed, this.#queue.expireAfter(ttlMs));
+    this.#queue.move(from, to, claimed, this.#queue.entries.expireAfter(ttlMs));
   }
 
   /**
    * Applies a consumer's update to a message that it claimed. Returns false if the consumer has lost the
    * claim. A claim that has lapsed (timed out) works as before until the message is claimed again. After that
    * it can only acknowledge the message. If it could not even do that, a job that always outlasts its claim
-   * would succeed again and again.
+   * would succeed again and again. Extending a lapsed claim claims the message anew, so it obeys the pause
+   * and the limits.
    */
   #update({ action, id, claim, error, delayMs }: ClaimUpdate, ttlMs: number): boolean {
     const queue = this.#queue;
     const held = { section: "claimed", order: claim, id } as const;
-    const isHeld = queue.measure(held) > 0;
+    const isHeld = queue.has(held);
     const location = isHeld ? held : queue.find(id);
     if (location === undefined || claim === 0) return false;
     if (!isHeld) {
-      const { lateClaim, lapsedClaims } = queue.read(location).deliveries;
+      const { deliveries: { lateClaim, lapsedClaims }, controls } = queue.read(location);
       const isUsable = action === "acknowledge" ? lapsedClaims.includes(claim) : lateClaim === claim;
       if (!isUsable) {
         const isRelease = action === "release" || action === "releaseToFront";
         if (isRelease) queue.rewrite(location, excuseLapse(queue.read(location), claim));
         return false;
+      }
+      if (action === "extend") {
+        if (queue.limits.capacity === 0 || !queue.subqueues.hasCapacity(controls)) return false;
+        queue.limits.countStarts(1);
       }
     }
     const readMessage = () => excuseLapse(queue.read(location), claim);
@@ -438,7 +418,8 @@ class QueueTransitions {
     const to = { section: "failed", order: this.#state.now.timeMs, id: from.id } as const;
     // Append the note to the error's first line, which is the line that a listing of messages shows.
     const kept = amend(message, { lastError: message.deliveries.lastError.replace(/$/m, note) });
-    queue.move(from, to, kept, queue.expireAfter(FAILED_RETENTION_MS));
+    const hasExpiry = this.#state.featureLevel < QUEUE_CONTROLS_LEVEL;
+    queue.move(from, to, kept, hasExpiry ? queue.entries.expireAfter(DENO_FAILED_RETENTION_MS) : undefined);
   }
 
   /**
@@ -473,8 +454,8 @@ class QueueTransitions {
   }
 }
 
-function amend({ deliveries, body }: StoredMessage, changes: Partial<Deliveries>): StoredMessage {
-  return { deliveries: { ...deliveries, ...changes }, body };
+function amend({ deliveries, body, controls }: StoredMessage, changes: Partial<Deliveries>): StoredMessage {
+  return { deliveries: { ...deliveries, ...changes }, body, controls };
 }
 
 /**
@@ -490,7 +471,6 @@ function excuseLapse(message: StoredMessage, claim: number): StoredMessage {
   });
 }
 
-function chooseReadySection({ deliveries }: StoredMessage): "suspect" | "ordinary" {
-  const isSuspect = deliveries.lapsedClaims.length >= SUSPECT_LAPSES;
-  return isSuspect ? "suspect" : "ordinary";
+function chooseReadySection({ deliveries, controls }: StoredMessage): QueueSection {
+  return isSubqueued(controls) ? "subqueued" : isSuspect(deliveries) ? "suspect" : "ordinary";
 }

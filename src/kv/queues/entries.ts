@@ -1,0 +1,103 @@
+/**
+ * Access to the keys of one queue, at the time of one command.
+ *
+ * @module
+ */
+import { ByteReader, ByteWriter, type Codec, KEY_VALUE_PAIR, type KeyValue } from "../../../packraft/mod.ts";
+import type { QueueKeys } from "../../encodings/mod.ts";
+import { hashBytes } from "../../state_machine/mod.ts";
+import { type EntryStore, entryValue, type ScanRange, splitEntry } from "../engine/entry_store.ts";
+import { ELAPSED, type ExpirySpec } from "../expiry/key_expiry.ts";
+import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
+import type { QueueSummary, QueueUsage } from "./space.ts";
+
+/**
+ * The entries of one queue. A key that has expired counts as present until the expiry is processed. The bytes
+ * that it returns are valid until the next write.
+ */
+export class QueueEntries {
+  /** The queue database. */
+  readonly store: EntryStore;
+  readonly keys: QueueKeys;
+  readonly now: StoreTime;
+
+  constructor(store: EntryStore, keys: QueueKeys, now: StoreTime) {
+    this.store = store;
+    this.keys = keys;
+    this.now = now;
+  }
+
+  get summary(): Readonly<QueueSummary> {
+    return (this.store.queueUsage as QueueUsage).summarize(this.keys);
+  }
+
+  /** Whether the queue has settings, subqueues or deduplication ids. Other queues skip all work for those. */
+  get hasControls(): boolean {
+    return this.summary.controlCount > 0;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    const entry = this.store.peek(key);
+    return entry && entryValue(entry.bytes, key.length);
+  }
+
+  read<T>(key: Uint8Array, codec: Codec<T>): T | undefined {
+    const value = this.get(key);
+    return value && codec.read(new ByteReader(value));
+  }
+
+  readUnexpired<T>(key: Uint8Array, codec: Codec<T>): T | undefined {
+    const value = this.store.get(key, this.now);
+    return value && codec.read(new ByteReader(value));
+  }
+
+  first(range: ScanRange, limit: number): KeyValue[] {
+    return this.store.recordsIn(range, limit).map((record) => splitEntry(this.store.entryAt(record).bytes));
+  }
+
+  hasAny(range: ScanRange): boolean {
+    return this.store.recordsIn(range, 1).length > 0;
+  }
+
+  count(range: ScanRange): number {
+    return this.store.countIn(range);
+  }
+
+  put(key: Uint8Array, value: Uint8Array, expiry?: ExpirySpec): void {
+    putEntry(this.store, key, value, this.now, expiry);
+  }
+
+  write<T>(key: Uint8Array, codec: Codec<T>, value: T, expiry?: ExpirySpec): void {
+    valueWriter.reset();
+    codec.write(valueWriter, value);
+    this.put(key, valueWriter.view(), expiry);
+  }
+
+  /** Returns whether the key existed and had not expired. */
+  delete(key: Uint8Array): boolean {
+    return this.store.delete(key, this.now);
+  }
+
+  /** An expiry `ttlMs` from now. It is in elapsed time, which does not advance while there is no leader. */
+  expireAfter(ttlMs: number): ExpirySpec {
+    return { kind: ELAPSED, atMs: expiryAfter(this.now.elapsedMs, ttlMs), lease: undefined };
+  }
+}
+
+// These buffers are safe to reuse, because the store copies its input.
+const valueWriter = new ByteWriter(256);
+const entryWriter = new ByteWriter(4_096);
+
+export function putEntry(
+  entries: EntryStore,
+  key: Uint8Array,
+  value: Uint8Array,
+  now: StoreTime,
+  expiry?: ExpirySpec,
+  encoding = 0,
+): void {
+  entryWriter.reset();
+  KEY_VALUE_PAIR.write(entryWriter, { key, value });
+  const entry = entryWriter.view();
+  entries.put(entry, hashBytes(entry), now.index, encoding, expiry);
+}

@@ -1,0 +1,141 @@
+/**
+ * Wakes a queue's idle consumers, which watch the queue's marker and their own "wake" key.
+ *
+ * Unless the marker is set, there is a "wake" key for each message that can be claimed. No message therefore
+ * depends on the list of idle consumers, which may be incomplete or name dead ones. While a pause or a limit
+ * holds, no message can be claimed, so consumers wait as they do for an empty queue.
+ *
+ * The constants below determine the replicated state, so changing one requires a feature level.
+ *
+ * @module
+ */
+import type { Consume, QueueResult } from "../../../packraft/mod.ts";
+import { QueueKeys } from "../../encodings/mod.ts";
+import type { QueueEntries } from "./entries.ts";
+import type { QueueLimits } from "./limits.ts";
+
+/**
+ * How long a woken consumer has to respond before another is woken. After `WAKE_ATTEMPTS` consumers have not
+ * responded, all are woken. The attempts take under a second in total.
+ */
+const WAKE_TIMEOUT_MS = 300;
+const WAKE_ATTEMPTS = 2;
+/** The maximum length of a queue's list of idle consumers, which bounds the work of clearing the list. */
+const MAX_IDLE_CONSUMERS = 1_000;
+/**
+ * The longest that a consumer stays in a queue's list of idle consumers: one day. It bounds how long a dead
+ * consumer's entry uses space.
+ */
+const MAX_IDLE_MS = 86_400_000;
+const EMPTY: Uint8Array = new Uint8Array();
+
+export class Wakeups {
+  readonly #entries: QueueEntries;
+  readonly #limits: QueueLimits;
+  // The command that completes a job usually claims the next one too. So these counts wait for the end of the
+  // command, and consumers are woken only for the messages that it has left.
+  /** How many messages of subqueues have become able to start. Infinity wakes all consumers. */
+  #startableCount = 0;
+  /** How much capacity has been freed under the queue's limits. */
+  #freedCount = 0;
+  /** How many messages this command has claimed, less one if its consumer has used up a "wake" key. */
+  #takenCount = 0;
+
+  constructor(entries: QueueEntries, limits: QueueLimits) {
+    this.#entries = entries;
+    this.#limits = limits;
+  }
+
+  onStartable(count: number): void {
+    this.#startableCount += count;
+  }
+
+  onFreed(count: number): void {
+    if (this.#limits.isLimited) this.#freedCount += count;
+  }
+
+  onTaken(count: number): void {
+    this.#takenCount += count;
+  }
+
+  /** Wakes a consumer for each message that the command has let start, and has not claimed itself. */
+  wakeDeferred(): void {
+    const count = Math.max(this.#startableCount, this.#freedCount);
+    if (count === 0) return;
+    // A suspect needs all consumers woken, which did not happen if a limit held when it became ready.
+    if (count === Infinity || (this.#freedCount > 0 && this.#hasAny("suspect"))) return this.wakeAll();
+    let left = Math.min(count - this.#takenCount, this.#limits.capacity);
+    while (left-- > 0 && this.wakeOne());
+  }
+
+  wakeAll(): void {
+    this.wakeOne(0);
+  }
+
+  /**
+   * If a message can be claimed, wakes the consumer that has been idle longest, or failing that, all of them.
+   * Returns whether it woke just one.
+   */
+  wakeOne(attemptsLeft = WAKE_ATTEMPTS): boolean {
+    const entries = this.#entries;
+    const { keys } = entries;
+    if (entries.store.versionOf(keys.marker, entries.now) > 0 || this.#limits.capacity === 0) return false;
+    if (!this.#hasAny("ordinary") && !this.#hasAny("suspect")) return false;
+    // Wake one idle consumer by writing its `wake` key. With no attempts left, many idle consumers may be
+    // dead, so this loop empties their list instead. The marker key, which all consumers watch, is then set
+    // below. That wakes the live ones, which add themselves to the list again.
+    for (let idle; (idle = entries.first(keys.range("idle"), 1)[0]);) {
+      const wake = keys.wake(QueueKeys.parseConsumer(idle.key));
+      if (entries.delete(idle.key) && attemptsLeft > 0 && entries.get(wake) === undefined) {
+        entries.put(wake, Uint8Array.of(attemptsLeft - 1), entries.expireAfter(WAKE_TIMEOUT_MS));
+        return true;
+      }
+    }
+    entries.put(keys.marker, EMPTY);
+    return false;
+  }
+
+  addIdleConsumer({ consumer, idleMs }: Consume): void {
+    const entries = this.#entries;
+    const { keys, now } = entries;
+    if (entries.count(keys.range("idle")) >= MAX_IDLE_CONSUMERS) return;
+    entries.put(keys.idle(now.index, consumer), EMPTY, entries.expireAfter(Math.min(idleMs, MAX_IDLE_MS)));
+  }
+
+  /** Removes a consumer from the list of idle consumers. Returns whether the consumer had been woken. */
+  removeIdleConsumer({ consumer, idleVersion }: Consume): boolean {
+    const entries = this.#entries;
+    const wake = entries.keys.wake(consumer);
+    const wasWoken = entries.get(wake) !== undefined;
+    entries.delete(wake);
+    entries.delete(entries.keys.idle(idleVersion, consumer));
+    if (wasWoken) this.#takenCount--;
+    return wasWoken;
+  }
+
+  /**
+   * How many messages other than suspects the limits let start. The last of the capacity is reserved for a
+   * suspect. Consumers learn of a suspect only while it can be claimed, so a backlog would starve it otherwise.
+   */
+  get ordinaryCapacity(): number {
+    const { capacity } = this.#limits;
+    return capacity > 0 && capacity < Infinity && this.#hasAny("suspect") ? capacity - 1 : capacity;
+  }
+
+  /**
+   * Reports whether ordinary and suspect messages can be claimed. If no ordinary message can, it also deletes
+   * the queue's marker key, because the consumer will then wait for that key to be set.
+   */
+  reportReady(): Pick<QueueResult, "hasReady" | "hasSuspects"> {
+    const hasReady = this.ordinaryCapacity > 0 && this.#hasAny("ordinary");
+    if (!hasReady) this.#entries.delete(this.#entries.keys.marker);
+    return { hasReady, hasSuspects: this.#limits.capacity > 0 && this.#hasAny("suspect") };
+  }
+
+  /** Whether a message of this kind could start if the queue had no pause or limit. */
+  #hasAny(kind: "ordinary" | "suspect"): boolean {
+    const entries = this.#entries;
+    return entries.hasAny(entries.keys.range(kind)) ||
+      (entries.hasControls && entries.hasAny(entries.keys.range(`${kind}Turn`)));
+  }
+}
