@@ -22,7 +22,7 @@ import type {
   KvListSelector,
 } from "./types.ts";
 import { watchEntries } from "./watch_stream.ts";
-import { QueueConsumer } from "../store/queue_consumer.ts";
+import { QueueConsumer } from "../store/consumer/consumer.ts";
 import { runAs } from "../operation_names.ts";
 import { type ConnectionStatus } from "../store/retry_reporter.ts";
 

@@ -1,0 +1,155 @@
+/**
+ * Runs the application's code for a consumer: the handler of each job, and the callbacks.
+ *
+ * @module
+ */
+import type { ClaimUpdate, QueueMessage } from "../../../../packraft/mod.ts";
+import { formatJobError, NonRetryableError, RetryLaterError } from "../../../calls/mod.ts";
+import { isAbortOf } from "../../abort_listeners.ts";
+import type { ClientPlatform } from "../../transport/platform.ts";
+import type { Claims } from "./claims.ts";
+import { abortJob, type Claim, ClaimedJob, type Job, type ListenOptions } from "./job.ts";
+
+const JOB_RETURNS = "the job returns to the queue without using up an attempt";
+
+/** The code and the options that an application has passed to `listen()`. */
+export interface Application<T> {
+  readonly decode: (message: QueueMessage) => T;
+  readonly handler: (message: T, job: Job<T>) => unknown;
+  readonly options: ListenOptions<T>;
+}
+
+export class Handlers<T> {
+  readonly #application: Application<T>;
+  readonly #options: ListenOptions<T>;
+  readonly #claims: Claims<T>;
+  readonly #platform: ClientPlatform;
+  readonly #queueName: string;
+  readonly #fail: (error: unknown) => void;
+  /** The application's asynchronous callbacks that are still running. These promises never reject. */
+  readonly callbacks = new Set<Promise<unknown>>();
+
+  /** @param fail stops the consumer with the error of a callback */
+  constructor(
+    application: Application<T>,
+    claims: Claims<T>,
+    platform: ClientPlatform,
+    queueName: string,
+    fail: (error: unknown) => void,
+  ) {
+    this.#application = application;
+    this.#options = application.options;
+    this.#claims = claims;
+    this.#platform = platform;
+    this.#queueName = queueName;
+    this.#fail = fail;
+  }
+
+  /**
+   * Runs one of the application's callbacks, such as `onError`, and tracks it until it settles. A callback
+   * that throws or rejects stops the consumer.
+   */
+  runCallback(callback: () => unknown): void {
+    try {
+      const running = Promise.resolve(callback()).catch(this.#fail).finally(() =>
+        this.callbacks.delete(running)
+      );
+      this.callbacks.add(running);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  /** Runs a job, and settles its claim with the outcome. */
+  async run(claim: Claim<T>): Promise<void> {
+    const job = claim.job = new ClaimedJob(claim);
+    const { timeoutMs } = this.#options;
+    if (timeoutMs !== undefined) {
+      claim.cancelTimeout = this.#platform.after(timeoutMs, () => {
+        const consequence = this.#options.signal?.aborted ? JOB_RETURNS : "the attempt has failed";
+        const error = createTimeoutError("timeoutMs", timeoutMs, consequence);
+        this.#settleError(claim, error);
+        this.interrupt(claim, error);
+      });
+    }
+    try {
+      const { decode, handler } = this.#application;
+      job.message = decode(claim.record.message);
+      await handler(job.message, job);
+      this.#claims.settle(claim, "acknowledge");
+    } catch (error) {
+      if (error instanceof RetryLaterError) {
+        this.#claims.settle(claim, "postpone", { delayMs: error.delayMs });
+        return;
+      }
+      if (this.#settleError(claim, error)) this.#report(error, job);
+    }
+  }
+
+  /**
+   * Records `error` as the outcome of a claim's job, for the next command to send. Returns false if the claim
+   * is no longer held, for example because it already has an outcome.
+   */
+  #settleError(claim: Claim<T>, error: unknown): boolean {
+    const action = this.#chooseAction(error);
+    if (!this.#claims.settle(claim, action, { error: formatJobError(error) })) return false;
+    claim.error = error;
+    return true;
+  }
+
+  /**
+   * Decides what happens to a job whose handler has thrown `error`. During a shutdown through the `signal`
+   * option, only a `NonRetryableError` counts as a failure, because other errors, such as axios's own abort
+   * error or a database driver's "pool is closed", cannot be told from real failures. Only a job that the
+   * shutdown has clearly interrupted returns to the front of the queue: a job that stops its own worker would
+   * otherwise be the first job of every new worker.
+   */
+  #chooseAction(error: unknown): ClaimUpdate["action"] {
+    const { signal } = this.#options;
+    if (error instanceof NonRetryableError) return "failPermanently";
+    if (!signal?.aborted) return "fail";
+    return isAbortOf(signal, error) ? "releaseToFront" : "release";
+  }
+
+  /** Aborts a job that a shutdown has given up on, and returns it to the front of the queue. */
+  handBack(claim: Claim<T>, shutdownTimeoutMs: number): void {
+    this.#claims.settle(claim, "releaseToFront");
+    this.interrupt(claim, createTimeoutError("shutdownTimeoutMs", shutdownTimeoutMs, JOB_RETURNS));
+  }
+
+  reportFailed({ job, error }: Claim<T>): void {
+    const { onFailed } = this.#options;
+    if (onFailed !== undefined && job !== undefined) this.runCallback(() => onFailed(error, job));
+  }
+
+  interrupt(claim: Claim<T>, error: Error): void {
+    abortJob(claim, error);
+    if (claim.job !== undefined) this.#report(error, claim.job);
+  }
+
+  #report(error: unknown, job: Job<T>): void {
+    const { onError } = this.#options;
+    this.runCallback(() => onError === undefined ? this.#logError(error, job) : onError(error, job));
+  }
+
+  #logError(error: unknown, job: Job<T>): void {
+    const action = this.#chooseAction(error);
+    const isLast = action === "failPermanently" || (action === "fail" && job.isLastAttempt);
+    const remark = isLast ? ", the last" : action === "release" ? ", not counted during a shutdown" : "";
+    const attempt = `attempt ${job.attempt}${remark}`;
+    const context = `(queue ${this.#queueName}, message ${job.id}, ${attempt})`;
+    // Print no stack for a job that was interrupted, for example by a shutdown.
+    const platform = this.#platform;
+    if (job.signal.aborted) platform.warn?.(`drafty: ${job.signal.reason.message} ${context}`);
+    else if (action === "releaseToFront") {
+      platform.warn?.(`drafty: the shutdown has interrupted the handler, so ${JOB_RETURNS} ${context}`);
+    } else console.error("Exception in queue handler", context, error);
+  }
+}
+
+function createTimeoutError(option: string, ms: number, consequence: string): DOMException {
+  return new DOMException(
+    `the handler did not finish within ${option} (${ms} ms), so ${consequence}`,
+    "TimeoutError",
+  );
+}

@@ -1,0 +1,60 @@
+/**
+ * Keeps suspects apart from other jobs. A suspect is a message whose claims have repeatedly lapsed (expired), so
+ * it may be crashing its workers. It runs alone, so that if the process dies, no other message is blamed.
+ *
+ * @module
+ */
+import { MAX_LAPSES } from "../../../../packraft/mod.ts";
+import type { ClientPlatform } from "../../transport/platform.ts";
+import type { Claim } from "./job.ts";
+
+/** After a job has been held for this long, it no longer delays other jobs, since its handler may be hung. */
+const ISOLATION_MS = 30_000;
+/**
+ * Replaces `ISOLATION_MS`, the longest time that a job is kept apart from others, for a message that one more
+ * expired claim would fail for good. It is longer because a crash caused by another message would then fail
+ * this message.
+ */
+const LAST_ISOLATION_MS = 600_000;
+
+/**
+ * The one consumer in each process, if any, that is claiming, running or settling a suspect. There is only one
+ * because a crash affects all queues.
+ */
+const owners = new WeakMap<ClientPlatform, Isolation>();
+
+/** One consumer's part in isolating suspects. */
+export class Isolation {
+  readonly #platform: ClientPlatform;
+  /** Whether the queue had a suspect to claim, as of the last command. */
+  hasSuspects = false;
+
+  constructor(platform: ClientPlatform) {
+    this.#platform = platform;
+  }
+
+  /**
+   * Whether the consumer must poll. Nothing wakes it when the time of an isolation is up, or when another
+   * consumer in this process finishes its own suspect.
+   */
+  get needsPolling(): boolean {
+    return this.hasSuspects || owners.get(this.#platform) === this;
+  }
+
+  setOwnership(isOwner: boolean): void {
+    if (isOwner) owners.set(this.#platform, this);
+    else if (owners.get(this.#platform) === this) owners.delete(this.#platform);
+  }
+
+  /** Decides what a consumer that holds these claims may claim next. */
+  plan<T>(held: readonly Claim<T>[]): "nothing" | "suspect" | "ordinary" {
+    const nowMs = this.#platform.now();
+    const isRecent = ({ receivedMs, record: { deliveries } }: Claim<T>) =>
+      nowMs - receivedMs <
+        (deliveries.lapsedClaims.length < MAX_LAPSES - 1 ? ISOLATION_MS : LAST_ISOLATION_MS);
+    const suspect = held.find(({ isSuspect }) => isSuspect);
+    if (suspect !== undefined) return isRecent(suspect) ? "nothing" : "ordinary";
+    if (!this.hasSuspects || (owners.get(this.#platform) ?? this) !== this) return "ordinary";
+    return held.some(isRecent) ? "nothing" : "suspect";
+  }
+}

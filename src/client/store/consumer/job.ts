@@ -1,0 +1,119 @@
+/**
+ * A job as its handler sees it, the claim behind it, and the options of a consumer.
+ *
+ * @module
+ */
+import { decodeControls, formatMessageId, type MessageRecord } from "../../../calls/mod.ts";
+import type { StatusOptions } from "../retry_reporter.ts";
+
+/** One delivery of a message, as passed to the handler, to `onError` and to `onFailed`. */
+export interface Job<T = unknown> {
+  /**
+   * The id that `enqueue()` returned. It is the same in every attempt, so it can serve as an idempotency key.
+   */
+  readonly id: string;
+  /** The message. Undefined in a callback if it could not be deserialized. */
+  readonly message: T;
+  /** The `group` that it was enqueued with. */
+  readonly group: string | undefined;
+  /** The `priority` that it was enqueued with. */
+  readonly priority: number;
+  /** The number of this delivery attempt, starting at 1. Failures and expired claims raise it. */
+  readonly attempt: number;
+  /** Whether the job has no retries left. To act on a job that has failed for good, use `onFailed`. */
+  readonly isLastAttempt: boolean;
+  /**
+   * Aborted when the handler's outcome no longer counts. After a timeout, the reason is a `DOMException`
+   * named "TimeoutError". It is a `ClaimLostError` after a lost claim, when the client is closed, and when
+   * the cluster rejects the worker's requests for good. A worker that is cut off learns of a lost claim only
+   * when it reconnects.
+   */
+  readonly signal: AbortSignal;
+}
+
+/** Options for `queue.listen()`. */
+export interface ListenOptions<T = unknown> extends StatusOptions {
+  /** How many handlers may run concurrently, from 1 to 100. Default: 5. */
+  readonly concurrency?: number | undefined;
+  /** How long a claim outlives a crashed consumer. At least 100. Default: 10,000. */
+  readonly claimTtlMs?: number | undefined;
+  /** Aborts a job's signal and fails the attempt if its handler takes longer. Default: no limit. */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * Abort this signal to stop claiming messages. `listen()` then resolves when the running handlers and the
+   * callbacks have finished. After the abort, a handler's error returns its job to the queue without using an
+   * attempt, unless the error is a `NonRetryableError`.
+   */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * How long after `signal` to abort unfinished jobs and return them to the front of the queue. The worker
+   * then waits up to 2 s more for your callbacks, and for the cluster to confirm. Default: 7,000.
+   */
+  readonly shutdownTimeoutMs?: number | undefined;
+  /**
+   * Receives the handler's errors other than `RetryLaterError`, a `DOMException` named "TimeoutError" if a
+   * job exceeds `timeoutMs` or is still running `shutdownTimeoutMs` after `signal`, and `ClaimLostError`. By
+   * default they are logged. If this callback throws, `listen()` rejects.
+   */
+  readonly onError?: ((error: unknown, job: Job<T>) => void) | undefined;
+  /**
+   * Called after `onError`, once the cluster has confirmed that this attempt failed the job for good. If it
+   * throws, `listen()` rejects. A crash skips it, so use `keysIfUndelivered` for whatever must not be missed.
+   */
+  readonly onFailed?: ((error: unknown, job: Job<T>) => void) | undefined;
+}
+
+/** A consumer's claim on one message. */
+export interface Claim<T> {
+  record: MessageRecord;
+  version: number;
+  readonly isSuspect: boolean;
+  readonly receivedMs: number;
+  /** Set when the handler starts. */
+  job?: Job<T>;
+  /**
+   * Aborts the job's `signal`. It is created on demand, because creating it costs more than the rest of a
+   * delivery.
+   */
+  controller?: AbortController;
+  cancelTimeout?: () => void;
+  /**
+   * Set when the claim was lost while the event loop was blocked. The handler may run until the next renewal.
+   */
+  isOverdue?: boolean;
+  /** Why the attempt failed. */
+  error?: unknown;
+}
+
+export class ClaimedJob<T> implements Job<T> {
+  readonly id: string;
+  message = undefined as T;
+  readonly group: string | undefined;
+  readonly priority: number;
+  readonly attempt: number;
+  readonly isLastAttempt: boolean;
+  readonly #claim: Claim<T>;
+
+  constructor(claim: Claim<T>) {
+    const { id, deliveries, controls } = claim.record;
+    const { group, priority } = decodeControls(controls);
+    this.id = formatMessageId(id);
+    this.group = group;
+    this.priority = priority;
+    this.attempt = deliveries.attempts + 1;
+    this.isLastAttempt = hasNoRetries(claim.record);
+    this.#claim = claim;
+  }
+
+  get signal(): AbortSignal {
+    return (this.#claim.controller ??= new AbortController()).signal;
+  }
+}
+
+export function hasNoRetries({ deliveries, message }: MessageRecord): boolean {
+  return deliveries.failureCount >= message.backoffScheduleMs.length;
+}
+
+export function abortJob<T>(claim: Claim<T>, reason: unknown): void {
+  (claim.controller ??= new AbortController()).abort(reason);
+}
