@@ -162,10 +162,19 @@ groups:
           and on (job) min_over_time(
             max by (job) (drafty_queue_age_seconds and on (job, instance) drafty_role{role="leader"} == 1)[5m:]
           ) > 15 * 60
+          unless on (job, database, queue) drafty_queue_paused == 1
         labels: { severity: ticket }
         annotations:
-          summary: "A job in queue {{ $labels.queue }} has been waiting for a worker for more than 15 minutes."
-          action: "Check that its workers are running (drafty queue stats). If they are busy, add workers or raise their concurrency."
+          summary: "A job in queue {{ $labels.queue }} has been waiting to start for more than 15 minutes."
+          action: "Check its workers, limits and blocked groups (drafty queue stats). If the workers are busy, add more or raise their concurrency."
+
+      - alert: DraftyQueuePaused
+        expr: max by (job, database, queue) (drafty_queue_paused and on (job, instance) drafty_role{role="leader"} == 1) == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Queue {{ $labels.queue }} has been paused for more than 15 minutes."
+          action: "If the pause is no longer needed, run drafty queue resume."
 
       - alert: DraftyQueueFillingUp
         expr: max by (job, database, queue) (drafty_queue_used_bytes / drafty_queue_limit_bytes) > 0.5
@@ -189,7 +198,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Queue {{ $labels.queue }} has {{ $value }} failed messages."
-          action: "See their errors in the dashboard or with drafty queue list. Fix the cause, then run drafty queue retry."
+          action: "See their errors in the dashboard or with drafty queue list. Fix the cause, then run drafty queue retry. Until then, each blocks its group."
 
       # Not increase(): a node that restarts and replays its log would look like a counter reset.
       # The last line is for a queue with old drops that returns to the 100 reported ones, and had no series an hour ago.
@@ -203,7 +212,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Queue {{ $labels.queue }} has dropped failed messages in the last hour, {{ $value }} in total."
-          action: "They were not retried within 14 days (docs/guides/queues.md). Fix the cause and retry the remaining ones."
+          action: "They were not retried within the queue's retention (drafty queue settings). Fix the cause and retry the remaining ones."
 
       - alert: DraftyQueuesUnmonitored
         expr: max by (job) (drafty_unmonitored_queues) > 0

@@ -201,6 +201,10 @@ export const STATUS_NUMBER_IDS = {
   newCluster: 5,
   /** 1 if the node has resumed from a copied directory since it started. */
   resumed: 6,
+  /** The number of queues that are paused. */
+  pausedQueues: 7,
+  /** The number of groups, in all queues, that a failed message blocks. */
+  blockedGroups: 8,
 } as const;
 
 /** The values of the status number `question`, by position. */

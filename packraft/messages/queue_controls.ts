@@ -89,9 +89,11 @@ export const SETTING_CHANGE: Schema<SettingChange> = record({
 /** Schema for the changes of one `configureQueue` command. */
 export const SETTING_CHANGES: Schema<readonly SettingChange[]> = list(SETTING_CHANGE, { max: 6 });
 
-/** What holds a queue's ready messages back, apart from its limits. */
+/** What holds a queue's ready messages back. */
 export type ControlReport = {
   readonly isPaused: boolean;
+  /** Whether the concurrency limit or the rate limit lets no message start now. */
+  readonly isAtLimit: boolean;
   /** The number of ready messages that wait for others of their group. */
   readonly waiting: number;
   /** The number of groups that a failed message blocks. */
@@ -100,6 +102,7 @@ export type ControlReport = {
 /** Schema for {@linkcode ControlReport}. */
 export const CONTROL_REPORT: Schema<ControlReport> = record({
   isPaused: bool,
+  isAtLimit: bool,
   waiting: varint,
   blockedGroups: varint,
 });

@@ -20,6 +20,7 @@ import LOGS from "./assets/logs.js" with { type: "text" };
 import MAIN from "./assets/main.js" with { type: "text" };
 import NODES from "./assets/nodes.js" with { type: "text" };
 import OVERVIEW from "./assets/overview.js" with { type: "text" };
+import QUEUE_CONTROLS from "./assets/queue_controls.js" with { type: "text" };
 import QUEUES from "./assets/queues.js" with { type: "text" };
 import RING from "./assets/ring.js" with { type: "text" };
 import VALUES from "./assets/values.js" with { type: "text" };
@@ -43,6 +44,7 @@ export const ASSETS = createSite({
   "main.js": MAIN,
   "nodes.js": NODES,
   "overview.js": OVERVIEW,
+  "queue_controls.js": QUEUE_CONTROLS,
   "queues.js": QUEUES,
   "ring.js": RING,
   "values.js": VALUES,

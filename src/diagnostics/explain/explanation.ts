@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { findStatusNumber, STATUS_NUMBER_IDS } from "../../../packraft/mod.ts";
 import type { ClusterAdviser } from "./advice.ts";
 import type { ClusterReports, NodeReport } from "./cluster_reports.ts";
 import { ClusterView, formatMissingNode } from "./cluster_view.ts";
@@ -100,6 +101,7 @@ function explainLeader(view: ClusterView, leader: NodeReport): string[] {
     ...explainQuota(leader),
     ...explainFullQueue(leader),
     ...explainFailedMessages(leader),
+    ...explainHeldQueues(leader),
     ...explainDisks(view.reports),
     ...explainSlowness(view),
     ...explainWrongClocks(leader),
@@ -161,6 +163,21 @@ function explainFailedMessages({ failedMessages = 0 }: NodeReport): string[] {
   if (failedMessages === 0) return [];
   const messages = formatCount(failedMessages, "queue message has", "queue messages have");
   return [`${messages} failed: drafty queue stats shows where, and drafty queue list shows why`];
+}
+
+function explainHeldQueues(leader: NodeReport): string[] {
+  const paused = findStatusNumber(leader, STATUS_NUMBER_IDS.pausedQueues);
+  const blocked = findStatusNumber(leader, STATUS_NUMBER_IDS.blockedGroups);
+  return [
+    paused &&
+    `${
+      formatCount(paused, "queue is", "queues are")
+    } paused: drafty queue stats shows which, and drafty queue resume ends a pause`,
+    blocked &&
+    `${
+      formatCount(blocked, "group of jobs is", "groups of jobs are")
+    } blocked by a failed job: drafty queue groups QUEUE --blocked shows which`,
+  ].filter((sentence) => typeof sentence === "string");
 }
 
 function explainDisks(reports: readonly NodeReport[]): string[] {

@@ -17,8 +17,8 @@ import { type EntryStore, splitEntry } from "../engine/entry_store.ts";
 import type { KeyExpiry } from "../expiry/key_expiry.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES } from "../quota.ts";
 import { DONE, encodeQueueResult } from "../results.ts";
-import type { KeyValueState } from "../state.ts";
-import { measureSpace, METADATA_BYTES, type State } from "./space.ts";
+import { measureSpace, type State } from "./space.ts";
+import { METADATA_BYTES } from "./usage.ts";
 import { StoredQueue } from "./stored_queue.ts";
 import { QueueTransitions } from "./transitions.ts";
 
@@ -71,7 +71,7 @@ export function isValidConfiguration({ changes }: ConfigureQueue): boolean {
  * Changes a queue's settings. A queue that is in use can always be configured, since that may be how its
  * operator deals with a full store. Only a queue that has nothing else must fit in the quota.
  */
-export function* configureQueue(state: KeyValueState, command: ConfigureQueue): Sliced<Uint8Array> {
+export function* configureQueue(state: State, command: ConfigureQueue): Sliced<Uint8Array> {
   const keys = new QueueKeys(command.database, command.queue);
   if (measureSpace(state).usage.measure(keys) === 0 && command.changes.some(({ value }) => value > 0)) {
     const overheadBytes = state.databases.queueBytes === 0 ? DATABASE_OVERHEAD_BYTES : 0;

@@ -22,7 +22,8 @@ import { encodeSubqueueName, QueueKeys } from "../../encodings/mod.ts";
 import type { Database } from "../engine/databases.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, encodeQueueFullResult } from "../quota.ts";
 import { openQueue } from "./reads.ts";
-import { measureSpace, MESSAGE_HEADROOM_BYTES, METADATA_BYTES, type State } from "./space.ts";
+import { measureSpace, type State } from "./space.ts";
+import { MESSAGE_HEADROOM_BYTES, METADATA_BYTES } from "./usage.ts";
 import { isSubqueued } from "./subqueues.ts";
 import { QueueTransitions, UNDELIVERED } from "./transitions.ts";
 

@@ -9,7 +9,7 @@ import { hashBytes } from "../../state_machine/mod.ts";
 import { type EntryStore, entryValue, type ScanRange, splitEntry } from "../engine/entry_store.ts";
 import { ELAPSED, type ExpirySpec } from "../expiry/key_expiry.ts";
 import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
-import type { QueueSummary, QueueUsage } from "./space.ts";
+import type { QueueSummary, QueueUsage } from "./usage.ts";
 
 /**
  * The entries of one queue. A key that has expired counts as present until the expiry is processed. The bytes

@@ -13,7 +13,8 @@
 import { type ControlReport, QUEUE_DATABASE, type QueueReport } from "../../../packraft/mod.ts";
 import type { QueueHealth } from "../../state_machine/mod.ts";
 import { openQueue, reportControls, reportQueue } from "./reads.ts";
-import { measureSpace, parseQueueKeys, type QueueSpace, type QueueSummary, type State } from "./space.ts";
+import { measureSpace, type QueueSpace, type State } from "./space.ts";
+import { parseQueueKeys, type QueueSummary } from "./usage.ts";
 import { StoredQueue } from "./stored_queue.ts";
 
 /**

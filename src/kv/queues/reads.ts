@@ -239,7 +239,8 @@ export function queryStats({ database, queue }: QueueName, getState: () => State
 export function reportControls(state: State, keys: QueueKeys): ControlReport {
   const queue = openQueue(state, keys);
   const { waiting = 0, blockedGroups = 0 } = queue?.subqueues.totals ?? {};
-  return { isPaused: queue?.limits.settings.isPaused ?? false, waiting, blockedGroups };
+  const isPaused = queue?.limits.settings.isPaused ?? false;
+  return { isPaused, isAtLimit: !isPaused && queue?.limits.capacity === 0, waiting, blockedGroups };
 }
 
 export function reportQueue(state: State, keys: QueueKeys): QueueReport {

@@ -39,7 +39,7 @@ import {
 } from "../../encodings/mod.ts";
 import type { QueueEntries } from "./entries.ts";
 import type { QueueLimits } from "./limits.ts";
-import { SUBQUEUE_TOTALS, type SubqueueTotals } from "./space.ts";
+import { SUBQUEUE_TOTALS, type SubqueueTotals } from "./usage.ts";
 import type { Wakeups } from "./wakeups.ts";
 
 /** The rank of priority 0. */

@@ -41,7 +41,8 @@ import { WALL_CLOCK } from "../expiry/key_expiry.ts";
 import { expiryAfter } from "../expiry/leases.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, estimateHistoryBytes } from "../quota.ts";
 import { putEntry } from "./entries.ts";
-import { measureSpace, METADATA_BYTES, SHORT_ERROR_BYTES, type State } from "./space.ts";
+import { measureSpace, type State } from "./space.ts";
+import { METADATA_BYTES, SHORT_ERROR_BYTES } from "./usage.ts";
 import { type StoredMessage, StoredQueue } from "./stored_queue.ts";
 import { isSubqueued, isSuspect } from "./subqueues.ts";
 

@@ -1,5 +1,5 @@
 /**
- * The queue views: the list of queues, the messages of one queue, and the lookup of a message by its id.
+ * The queue views: the list of queues, the messages and groups of one queue, and the lookup of a message by its id.
  *
  * @module
  */
@@ -19,13 +19,21 @@ import {
   table,
 } from "./widgets.js";
 import { Chart } from "./charts.js";
-/** @import { Queue, QueuedMessage, QueueMinute } from "../api_types.ts" */
+import {
+  apiPath,
+  formatHolds,
+  groupTable,
+  LABELS,
+  linkTo,
+  LISTED_GROUPS,
+  post,
+  queueControls,
+  STATES,
+} from "./queue_controls.js";
+/** @import { Queue, QueuedMessage, QueueGroup, QueueMinute } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
-/** @typedef {keyof typeof LABELS} State */
-/** @typedef {Pick<Queue, "db" | "name">} QueueName */
+/** @import { QueueName, State } from "./queue_controls.js" */
 
-const LABELS = { ready: "Ready", delayed: "Delayed", claimed: "Claimed", failed: "Failed" };
-const STATES = /** @type {State[]} */ (Object.keys(LABELS));
 const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
 const PAGE_MESSAGES = 20;
 const PREVIEW_LENGTH = 300;
@@ -56,12 +64,8 @@ const ACTIVITY_CHART = {
 /** @param {App} app */
 export function Queues(app) {
   if (!app.query.has("name")) return h(QueueList, app);
+  if (app.query.get("state") === "groups") return h(Groups, app);
   return h(app.query.has("id") ? Lookup : Messages, app);
-}
-
-/** @param {QueueName} queue @param {State} [state] @param {string} [cursor] */
-function linkTo({ db, name }, state, cursor) {
-  return withQuery("#/queues", { db, name, state, cursor });
 }
 
 /**
@@ -78,18 +82,14 @@ function linkToMessage({ db, name }, id) {
   return withQuery("#/queues", { db, name, id });
 }
 
-/** @param {QueueName} queue @param {string} operation */
-function apiPath({ db, name }, operation, parameters = {}) {
-  return withQuery(`queues/${encodeURIComponent(name)}/${operation}`, { db, ...parameters });
-}
-
 /**
- * Names the queues that are nearly full or have failed messages, among those that the viewer can read.
+ * Names the queues that are nearly full, paused or have failed messages, among those that the viewer can read.
  * @param {App} app
  */
 export function QueueNotices({ paused }) {
   const { data: queues = [] } = useLiveData("notices", { load: loadQueues, pollMs: NOTICE_POLL_MS, paused });
   const full = queues.filter(isNearlyFull);
+  const stopped = queues.filter(({ is_paused }) => is_paused);
   const failing = queues.filter(({ failed }) => failed > 0);
   const failedCount = failing.reduce((sum, { failed }) => sum + failed, 0);
   return [
@@ -102,6 +102,10 @@ export function QueueNotices({ paused }) {
           `${formatName(queue)} (${percentFull(queue)}%)`,
         )
       ),
+    ),
+    queueNotice(
+      `${pluralize(stopped.length, "queue is", "queues are")} paused`,
+      stopped.map((queue) => h("a", { href: linkTo(queue, "ready") }, formatName(queue))),
     ),
     queueNotice(
       `${pluralize(failedCount, "queue message has", "queue messages have")} failed`,
@@ -182,7 +186,7 @@ function QueueList(app) {
             }, queue.name),
             queue.db && `database ${queue.db}`,
           ),
-        Ready: countLink("ready"),
+        Ready: (queue) => detailed(countLink("ready")(queue), formatHolds(queue)),
         Delayed: countLink("delayed"),
         Claimed: countLink("claimed"),
         Failed: (queue) =>
@@ -206,8 +210,11 @@ function QueueList(app) {
  *
  * @param {App} app @param {Queue} queue
  */
-function unattendedNotice({ paused }, { age_ms, claimed, completed, failed_attempts }) {
-  if (paused || age_ms === null) return null;
+function unattendedNotice({ paused }, queue) {
+  const { age_ms, claimed, completed, failed_attempts } = queue;
+  if (paused || age_ms === null || queue.is_paused || queue.is_at_limit || queue.waiting === queue.ready) {
+    return null;
+  }
   const text = claimed === 0
     ? "No worker is taking the ready messages."
     : "No worker is free for the ready messages.";
@@ -275,13 +282,64 @@ function Lookup(app) {
   );
 }
 
+/**
+ * The tabs of a queue, or of one group in it.
+ * @param {QueueName} queue @param {State | "groups"} current @param {Queue} [stats]
+ */
+function stateTabs(queue, current, stats) {
+  /** @param {State | "groups"} tab @param {...import("preact").ComponentChild} text */
+  const link = (tab, ...text) =>
+    h("a", { href: linkTo(queue, tab), "aria-current": tab === current && "page" }, ...text);
+  return h(
+    "nav",
+    { class: "tabs", "aria-label": "Message states" },
+    STATES.map((tab) => link(tab, LABELS[tab], stats && !queue.group && ` ${count(stats[tab])}`)),
+    !queue.group && link("groups", "Groups"),
+  );
+}
+
+/**
+ * The view of a queue's blocked groups, followed by its largest ones. It polls slowly, because the node reads
+ * the counts of every group.
+ * @param {App} app
+ */
+function Groups(app) {
+  const { query, paused } = app;
+  const queue = { db: query.get("db"), name: query.get("name") ?? "" };
+  const paths = [true, false].map((blocked) => apiPath(queue, "groups", { blocked, limit: LISTED_GROUPS }));
+  const result = useLiveData(paths.join(), {
+    load: (signal) =>
+      Promise.all([apiPath(queue, "stats"), ...paths].map((path) => request(path, { signal }))),
+    pollMs: NOTICE_POLL_MS,
+    paused,
+  });
+  const [stats, ...pages] = result.data ?? [];
+  /** @type {QueueGroup[]} */
+  const listed = pages.flatMap(({ groups }) => groups);
+  const groups = [...new Map(listed.map((group) => [group.name, group])).values()];
+  return card(
+    "messages",
+    `Queue ${formatName(queue)}`,
+    h("div", { class: "toolbar" }, stateTabs(queue, "groups", stats)),
+    loadingState(app, result),
+    stats && (groups.length === 0 ? placeholder("No message has a group.") : groupTable(queue, groups)),
+    groups.length >= LISTED_GROUPS &&
+      h(
+        "p",
+        { class: "aside" },
+        `Only the ${LISTED_GROUPS} largest groups and the ${LISTED_GROUPS} largest blocked ones are listed.`,
+      ),
+  );
+}
+
 /** @param {App} app */
 function Messages(app) {
   const { query, paused } = app;
-  const queue = { db: query.get("db"), name: query.get("name") ?? "" };
+  const queue = { db: query.get("db"), name: query.get("name") ?? "", group: query.get("group") };
   const state = STATES.find((state) => state === query.get("state")) ?? "failed";
   const path = apiPath(queue, "messages", {
     state,
+    group: queue.group,
     cursor: query.get("cursor"),
     limit: PAGE_MESSAGES,
     reverse: state === "failed",
@@ -293,38 +351,46 @@ function Messages(app) {
         request(apiPath(queue, "stats"), { signal }),
         request(path, { signal }),
         request(apiPath(queue, "activity"), { signal }),
+        request(apiPath(queue, "settings"), { signal }),
       ]),
     pollMs: POLL_MS,
     paused,
   });
-  const [stats, page, activity] = result.data ?? [];
-  const tabs = STATES.map((tab) =>
-    h(
-      "a",
-      { href: linkTo(queue, tab), "aria-current": tab === state && "page" },
-      LABELS[tab],
-      stats && ` ${count(stats[tab])}`,
-    )
-  );
+  const [stats, page, activity, settings] = result.data ?? [];
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
     stats && sizeLine(stats),
     stats && unattendedNotice(app, stats),
+    stats && queueControls(app, stats, settings),
     activity && activityChart(stats, activity.minutes),
     messageSearch(queue),
+    queue.group &&
+      h(
+        "p",
+        null,
+        "Only group ",
+        h("strong", null, queue.group),
+        ". ",
+        h("a", { href: linkTo({ ...queue, group: null }, state) }, "Show all"),
+      ),
     h(
       "div",
       { class: "toolbar" },
-      h("nav", { class: "tabs", "aria-label": "Message states" }, tabs),
-      stats?.[state] > 0 && app.identity.role !== "read" && bulkActions(app, stats, state),
+      stateTabs(queue, state, stats),
+      app.identity.role !== "read" &&
+        (queue.group
+          ? page?.messages.length > 0 && purgeGroupButton(app, queue, state)
+          : stats?.[state] > 0 && bulkActions(app, stats, state)),
     ),
     loadingState(app, result),
     state === "failed" && stats?.dropped > 0 &&
       h(
         "p",
         { class: "notice" },
-        `${pluralize(stats.dropped, "older message was", "older messages were")} deleted after 14 days.`,
+        `${
+          pluralize(stats.dropped, "older message was", "older messages were")
+        } deleted after the queue's retention.`,
       ),
     page &&
       (page.messages.length === 0
@@ -411,6 +477,9 @@ function messageTable(app, queue, state, messages) {
       h(FoldedPayload, { queue, message }),
       h("small", null, h("a", { href: linkToMessage(queue, message.id) }, message.id)),
     ],
+    Group: messages.some(({ group }) => group !== null) &&
+      (({ group }) => group === null ? "–" : h("a", { href: linkTo({ ...queue, group }, state) }, group)),
+    Priority: messages.some(({ priority }) => priority !== 0) && (({ priority }) => priority),
     Attempts: ({ attempts }) => count(attempts),
     [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
     "Last error": ({ error }) => error === null ? "–" : foldedError(error),
@@ -457,7 +526,16 @@ function bulkActions(app, queue, state) {
   ];
 }
 
-/** @param {QueueName} queue @param {string} operation @param {object} json */
-function post(queue, operation, json) {
-  return request(apiPath(queue, operation), { method: "POST", json });
+/** @param {App} app @param {QueueName} queue @param {State} state */
+function purgeGroupButton(app, queue, state) {
+  const { group } = queue;
+  return actionButton(app, {
+    label: "Purge",
+    title: `Delete the ${state} messages of group ${group}?`,
+    destructive: true,
+    run: () =>
+      post(queue, "purge", { state, group }).then(({ count }) =>
+        `Deleted ${pluralize(count, "message", "messages")}.`
+      ),
+  }, "This includes any that arrive meanwhile. It cannot be undone.");
 }

@@ -1,0 +1,148 @@
+/**
+ * A queue's pause, settings and groups, and the links and requests that all queue views share.
+ *
+ * @module
+ */
+import { h } from "preact";
+import { request, withQuery } from "./api.js";
+import { count, duration, pluralize } from "./format.js";
+import { actionButton, field, table } from "./widgets.js";
+/** @import { Queue, QueueGroup, QueueSettings } from "../api_types.ts" */
+/** @import { App } from "./widgets.js" */
+/** @typedef {keyof typeof LABELS} State */
+/** @typedef {Pick<Queue, "db" | "name"> & { group?: string | null }} QueueName A queue, or one group in it. */
+
+export const LABELS = { ready: "Ready", delayed: "Delayed", claimed: "Claimed", failed: "Failed" };
+export const STATES = /** @type {State[]} */ (Object.keys(LABELS));
+export const LISTED_GROUPS = 20;
+
+/** @param {QueueName} queue @param {State | "groups"} [state] @param {string} [cursor] */
+export function linkTo({ db, name, group }, state, cursor) {
+  return withQuery("#/queues", { db, name, group, state, cursor });
+}
+
+/** @param {QueueName} queue @param {string} operation */
+export function apiPath({ db, name }, operation, parameters = {}) {
+  return withQuery(`queues/${encodeURIComponent(name)}/${operation}`, { db, ...parameters });
+}
+
+/** @param {QueueName} queue @param {string} operation @param {object} json */
+export function post(queue, operation, json) {
+  return request(apiPath(queue, operation), { method: "POST", json });
+}
+
+/** Names what keeps a queue's ready messages from starting, apart from its workers. @param {Queue} queue */
+export function formatHolds({ is_paused, is_at_limit, ready, waiting, blocked_groups }) {
+  return [
+    is_paused && "paused",
+    is_at_limit && ready > 0 && "at its limit",
+    waiting > 0 && `${count(waiting)} behind their group`,
+    blocked_groups > 0 && pluralize(blocked_groups, "blocked group", "blocked groups"),
+  ].filter(Boolean).join(", ");
+}
+
+/** The queue's settings, with the buttons that change them. @param {App} app @param {Queue} queue @param {QueueSettings} settings */
+export function queueControls(app, queue, settings) {
+  const { concurrency, group_concurrency, rate_limit, failed_retention_ms } = settings;
+  const text = [
+    `Concurrency: ${concurrency ?? "no limit"}, and ${group_concurrency} per group.`,
+    rate_limit && `Rate limit: ${count(rate_limit.max)} in ${duration(rate_limit.window_ms)}.`,
+    failed_retention_ms && `Failed messages are deleted after ${duration(failed_retention_ms)}.`,
+  ].filter(Boolean).join(" ");
+  const holds = formatHolds(queue);
+  return [
+    holds &&
+    h(
+      "p",
+      { class: queue.is_paused || queue.blocked_groups > 0 ? "notice" : "aside", role: "status" },
+      `Held back: ${holds}.`,
+    ),
+    h(
+      "div",
+      { class: "toolbar" },
+      h("p", { class: "aside" }, text),
+      app.identity.role !== "read" && [pauseButton(app, queue), settingsButton(app, queue, settings)],
+    ),
+  ];
+}
+
+/** @param {App} app @param {Queue} queue */
+function pauseButton(app, queue) {
+  const [label, operation, outcome, text] = queue.is_paused
+    ? ["Resume", "resume", "resumed", "Idle workers start at once."]
+    : ["Pause", "pause", "paused", "No worker gets another job. Running jobs finish, and enqueues continue."];
+  const run = () => post(queue, operation, {}).then(() => `The queue is ${outcome}.`);
+  return actionButton(app, { label, title: `${label} queue ${queue.name}?`, run }, text);
+}
+
+/** @param {App} app @param {Queue} queue @param {QueueSettings} settings */
+function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit, failed_retention_ms }) {
+  const toText = (/** @type {number | null | undefined} */ value, unit = 1) => value ? `${value / unit}` : "";
+  /** @type {Record<string, string>} */
+  const initial = {
+    concurrency: toText(concurrency),
+    group: toText(group_concurrency),
+    max: toText(rate_limit?.max),
+    window: toText(rate_limit?.window_ms ?? 1_000, 1_000),
+    retention: toText(failed_retention_ms, 86_400_000),
+  };
+  /** @param {Record<string, string>} form */
+  const run = async (form) => {
+    const isChanged = (/** @type {string} */ name) => form[name] !== initial[name];
+    const toNumber = (/** @type {string} */ name, unit = 1) =>
+      form[name] ? Math.round(Number(form[name]) * unit) : null;
+    // Send only what was edited, so that a change that another operator has made meanwhile stays.
+    await post(queue, "configure", {
+      ...isChanged("concurrency") && { concurrency: toNumber("concurrency") },
+      ...isChanged("group") && { group_concurrency: toNumber("group") },
+      ...(isChanged("max") || isChanged("window")) &&
+        { rate_limit: form.max ? { max: toNumber("max"), window_ms: toNumber("window", 1_000) } : null },
+      ...isChanged("retention") && { failed_retention_ms: toNumber("retention", 86_400_000) },
+    });
+    return "The settings are saved.";
+  };
+  /** @param {string} label @param {string} name @param {object} props @param {string} [hint] */
+  const input = (label, name, props, hint) =>
+    field(label, { name, type: "number", min: 1, defaultValue: initial[name], ...props }, hint);
+  const fraction = { min: 0, step: "any" };
+  return actionButton(
+    app,
+    { label: "Configure", title: `Settings of queue ${queue.name}`, run },
+    "These hold for all workers together. An empty field restores the default.",
+    h(
+      "div",
+      { class: "fields" },
+      input("Concurrency", "concurrency", { placeholder: "No limit" }),
+      input("Concurrency per group", "group", { placeholder: "1" }),
+    ),
+    h(
+      "div",
+      { class: "fields" },
+      input("Starts per window", "max", { placeholder: "No limit" }),
+      input("Window in seconds", "window", fraction),
+    ),
+    input(
+      "Days to keep failed messages",
+      "retention",
+      fraction,
+      "Older ones are deleted at once. This cannot be undone.",
+    ),
+  );
+}
+
+/** @param {QueueName} queue @param {QueueGroup[]} groups */
+export function groupTable({ db, name }, groups) {
+  const link = (
+    /** @type {QueueGroup} */ group,
+    /** @type {State | undefined} */ state,
+    /** @type {string} */ text,
+  ) => h("a", { href: linkTo({ db, name, group: group.name }, state) }, text);
+  return table(groups, ({ name }) => name, {
+    Group: (group) => link(group, STATES.findLast((state) => group[state] > 0), group.name),
+    ...Object.fromEntries(STATES.map((state) => [
+      LABELS[state],
+      (/** @type {QueueGroup} */ group) => group[state] === 0 ? "0" : link(group, state, count(group[state])),
+    ])),
+    Blocked: ({ is_blocked }) => is_blocked ? h("strong", null, "Yes") : "No",
+  });
+}

@@ -1,0 +1,32 @@
+/**
+ * What the operations on queues share.
+ *
+ * @module
+ */
+import { createQueueCalls, type QueueCalls } from "../../calls/mod.ts";
+import type { Sliced } from "../../encodings/mod.ts";
+import type { JsonObject } from "../../formats/mod.ts";
+import type { ApiRequest } from "./request.ts";
+
+export const QUEUE_WRITE = { method: "POST", role: "write", parameters: ["queue", "db"] } as const;
+
+export function openQueue(request: ApiRequest, store = request.writer): QueueCalls {
+  return createQueueCalls(store, request.database, request.text("queue") ?? "");
+}
+
+/**
+ * Parses the body as a JSON object with only these `fields`, and returns what `parse` extracts from it. This
+ * runs in the scheduler, and the JSON is not retained while the request waits.
+ */
+export function parseBody<T>(
+  request: ApiRequest,
+  fields: readonly string[],
+  parse: (json: JsonObject) => T,
+): Promise<T> {
+  function* work(): Sliced<T> {
+    const json = request.json(...fields);
+    yield;
+    return parse(json);
+  }
+  return request.converter.run(request.body.length, work());
+}
