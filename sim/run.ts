@@ -217,9 +217,12 @@ function toFailure(error: unknown, world: World): Failure {
 async function safetyPhase(world: World, applications: readonly Application[]): Promise<void> {
   for (let i = 0; i < world.settings.clients; i++) world.addClient({ hasTcp: i % 2 === 1 }).start();
   for (let i = 0; i < world.settings.storeClients; i++) world.addStoreClient().start();
-  for (const client of applications) client.start();
+  const queueClients = Array.from({ length: world.settings.queueClients }, () => world.addQueueClient());
+  for (const client of [...queueClients, ...applications]) client.start();
   await advanceAsync(world, applications, world.settings.safetyMs);
-  for (const client of [...applications, ...world.clients, ...world.storeClients]) client.stop();
+  for (const client of [...applications, ...world.clients, ...world.storeClients, ...queueClients]) {
+    client.stop();
+  }
 }
 
 /** Heals a majority and requires it to serve requests and converge. */

@@ -66,6 +66,8 @@ export interface Settings {
   readonly storeClients: number;
   /** Number of clients that run the etcd workload. Its model does not support `quotaBytes`. */
   readonly etcdClients: number;
+  /** Number of clients that use a queue with groups and limits. They do not support `quotaBytes` either. */
+  readonly queueClients: number;
   /** Number of clients that read and write through the promise API of `RpcClient`. */
   readonly libraryClients: number;
   /** Number of applications that use the public client's watches, leases and locks. */
@@ -165,10 +167,14 @@ export const NO_FAULTS: FaultRates = {
 };
 
 /**
- * Settings that disable the promise-based clients and leave only the callback-based ones, for runs that the
- * former would merely slow down.
+ * Settings that disable the promise-based clients and those of the queue, for runs that they would merely slow down.
  */
-export const NO_ASYNC_CLIENTS = { etcdClients: 0, libraryClients: 0, coordinationClients: 0 } as const;
+export const NO_ASYNC_CLIENTS = {
+  etcdClients: 0,
+  libraryClients: 0,
+  coordinationClients: 0,
+  queueClients: 0,
+} as const;
 
 export function generateSettings(seed: number, override: SettingsOverride = {}): Settings {
   const random = new Random(seed, "settings");
@@ -213,6 +219,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     fileLossRatio: 0.5,
     // Separate random streams, so the seed's other settings are unaffected.
     etcdClients: new Random(seed, "etcd").pick([0, 0, 0, 2]),
+    queueClients: new Random(seed, "queue").chance(1 / 8) ? 3 : 0,
     libraryClients: new Random(seed, "library").pick([0, 0, 0, 2]),
     coordinationClients,
     // Small enough to force resyncs of their watches, and at 48 bytes to split most frames.

@@ -46,6 +46,7 @@ import { KIND_OF_EVENT, kindOfRequest, Trace } from "./report/trace.ts";
 import type { Settings } from "./settings.ts";
 import { type ClientConfiguration, type ClientWorld, SimClient } from "./workload/client.ts";
 import { decodePackets, RawClient } from "./workload/raw_client.ts";
+import { QueueClient } from "./workload/queue_client.ts";
 import { StoreClient } from "./workload/store_client.ts";
 import { WatchConnection } from "./workload/watch_connection.ts";
 
@@ -197,6 +198,11 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     const storeClient = new StoreClient(this, this.checker.store, client, random, this.settings.thinkMs);
     this.storeClients.push(storeClient);
     return storeClient;
+  }
+
+  addQueueClient(): QueueClient {
+    const client = this.addClient();
+    return new QueueClient(this.queue, client, new Random(this.#seed, `queue client ${client.id}`));
   }
 
   clientConfiguration(): ClientConfiguration {

@@ -24,6 +24,7 @@ import { CorruptedStates } from "../faults/corrupted_states.ts";
 import { CommittedMembers, votersIn } from "./committed_members.ts";
 import { checkSyncBeforeSend, type DiskRecord } from "./durability_checker.ts";
 import { isSameBytes, isSameEntry, SeenEntries } from "./seen_entries.ts";
+import { QueueChecker } from "./queue_checker.ts";
 import { ReadChecker } from "./read_checker.ts";
 import { StoreChecker } from "./store_checker.ts";
 import { TimeChecker } from "./time_checker.ts";
@@ -84,6 +85,7 @@ export class Checker {
   readonly #applied: Applied[] = [];
   readonly #executedAt = new Map<string, number>();
   readonly store = new StoreChecker();
+  readonly queue = new QueueChecker();
   readonly etcd = new EtcdChecker();
   readonly reads = new ReadChecker();
   readonly times = new TimeChecker();

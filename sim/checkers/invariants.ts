@@ -133,6 +133,18 @@ export const INVARIANTS = {
     source: "drafty",
     description: "a lock has at most one holder, whose fencing token exceeds those of earlier holders",
   },
+  "queue-order": {
+    source: "drafty",
+    description: "a group's jobs start in order, higher priorities go first, and a group blocks no other",
+  },
+  "queue-limits": {
+    source: "drafty",
+    description: "no job starts in a paused queue, or beyond a concurrency limit or rate limit",
+  },
+  "queue-deduplication": {
+    source: "drafty",
+    description: "an enqueue is a duplicate exactly if a job holds its deduplication id",
+  },
   "monotonic-time": { source: "drafty", description: "elapsed time never decreases" },
   "time-follows-clocks": {
     source: "drafty",

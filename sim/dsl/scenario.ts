@@ -86,6 +86,7 @@ export const SETTINGS: Omit<Settings, "nodes"> = {
   clients: 0,
   storeClients: 0,
   etcdClients: 0,
+  queueClients: 0,
   libraryClients: 0,
   coordinationClients: 0,
   keys: 0,

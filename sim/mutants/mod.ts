@@ -10,6 +10,7 @@ import { STALE_STATE_MUTANTS } from "./stale_state.ts";
 import { HISTORY_MUTANTS } from "./history.ts";
 import { INCARNATION_MUTANTS } from "./incarnations.ts";
 import { MEMBER_MUTANTS } from "./members.ts";
+import { QUEUE_CONTROL_MUTANTS } from "./queue_controls.ts";
 import { QUEUE_MUTANTS } from "./queues.ts";
 import { REPLICATION_MUTANTS } from "./replication.ts";
 import { SERVICE_MUTANTS } from "./service.ts";
@@ -35,6 +36,7 @@ export const MUTANT_GROUPS: Readonly<Record<string, readonly Mutant[]>> = {
   "Staleness bounds": STALENESS_MUTANTS,
   "Replicated time": TIME_MUTANTS,
   "Transactions, leases and watches": STORE_MUTANTS,
+  "Job queues": QUEUE_CONTROL_MUTANTS,
   "Databases with history": HISTORY_MUTANTS,
   "Batches and buffers": QUEUE_MUTANTS,
   "Event loop": EVENT_LOOP_MUTANTS,

@@ -28,7 +28,7 @@ export function storeWith(tamper: (machine: KeyValueMachine) => void): () => Sto
 }
 
 /** Rewrites each transaction before it is applied. */
-function rewriteAtomics(change: (atomic: Atomic) => Atomic): () => Store {
+export function rewriteAtomics(change: (atomic: Atomic) => Atomic): () => Store {
   const { number, schema } = STORE_COMMANDS.atomic;
   return storeWith((machine) => {
     const apply = machine.apply.bind(machine);

@@ -174,6 +174,7 @@ const SIMPLIFICATIONS: readonly Simplification[] = [
   ({ shortWrite }) => shortWrite > 0 ? { shortWrite: 0 } : undefined,
   ({ lingerMs }) => lingerMs === 0 ? { lingerMs: 10_000 } : undefined,
   ({ clients }) => clients > 1 ? { clients: clients - 1 } : undefined,
+  ({ queueClients }) => queueClients > 0 ? { queueClients: queueClients - 1 } : undefined,
   ({ etcdClients }) => etcdClients > 0 ? { etcdClients: etcdClients - 1 } : undefined,
   ({ storeClients }) => storeClients > 0 ? { storeClients: storeClients - 1 } : undefined,
   ({ libraryClients }) => libraryClients > 0 ? { libraryClients: libraryClients - 1 } : undefined,

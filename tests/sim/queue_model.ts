@@ -4,32 +4,22 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { MAX_LAPSES, SUSPECT_LAPSES } from "../../packraft/mod.ts";
-import {
-  ClaimLostError,
-  Client,
-  type Job,
-  NonRetryableError,
-  pause,
-  type Queue,
-  RetryLaterError,
-  RpcCalls,
-  RpcClient,
-} from "../../src/client/mod.ts";
+import { ClaimLostError, type Job, NonRetryableError, pause, RetryLaterError } from "../../src/client/mod.ts";
 import { Random } from "../../sim/platform/mod.ts";
-import { HEALTHY_NETWORK } from "../../sim/platform/network.ts";
-import { addressAt } from "../../sim/bootstrap.ts";
-import { advanceAsync, prepareRun } from "../../sim/run.ts";
-import { NO_ASYNC_CLIENTS, NO_FAULTS } from "../../sim/settings.ts";
-import { VirtualClientPlatform } from "../../sim/workload/library_platform.ts";
 import type { World } from "../../sim/world.ts";
+import { runControlsModel } from "./queue_controls_model.ts";
+import {
+  Application,
+  createQueueWorld,
+  DRAIN_LIMIT_MS,
+  type Faults,
+  FAULTS_MS,
+  finishRun,
+  TTL_MS,
+} from "./queue_world.ts";
 
-export type Faults = "none" | "workers" | "all";
-
-const TTL_MS = 1_500;
 const BACKOFF_MS = [200, 900];
 const POSTPONE_MS = 1_200;
-const FAULTS_MS = 15_000;
-const DRAIN_LIMIT_MS = 180_000;
 const BURSTS = 6;
 const MIN_BURST_MESSAGES = 5;
 const MAX_BURST_MESSAGES = 24;
@@ -43,15 +33,6 @@ const SLOW_REQUEST_MS = TTL_MS / 6;
 const OVERLOADED_REQUEST_MS = 2 * TTL_MS / 3;
 /** The cluster's wall clock is an estimate from its nodes' readings. */
 const CLOCK_ERROR_MS = 50;
-const CLUSTER_FAULTS = {
-  partition: 10,
-  clog: 10,
-  kill: 15,
-  powerCut: 5,
-  pause: 10,
-  diskStall: 5,
-  transfer: 10,
-};
 
 interface Message {
   id?: string;
@@ -81,66 +62,6 @@ interface Delivery {
   isReportedFailed?: boolean;
   /** Whether the handler returned before its signal was aborted. */
   hasSucceeded?: boolean;
-}
-
-/** A process with a client. */
-class Application {
-  readonly platform: VirtualClientPlatform;
-  readonly counts = { ok: 0, unknown: 0 };
-  readonly client: Client;
-  readonly queue: Queue<number>;
-  readonly stop = new AbortController();
-  /** Whether the run has killed or paused it. */
-  isDisturbed = false;
-  /** When it was dead, paused or waiting for a slow response. */
-  readonly delays = new Set<{ fromMs: number; upToMs: number }>();
-
-  /** @param slowRequestMs how long a request must take to count as a fault; Infinity if none does */
-  constructor(world: World, id: number, readonly slowRequestMs: number) {
-    const platform = this.platform = new VirtualClientPlatform(world.process(`application ${id}`));
-    const servers = world.hosts.map(({ port }) => ({ host: "sim", port: addressAt(port).clientPort }));
-    const clientId = new Uint8Array(16).fill(id);
-    const rpc = new RpcClient({
-      servers,
-      platform,
-      clientId,
-      attemptTimeoutMs: 400,
-      timeoutMs: DRAIN_LIMIT_MS,
-    });
-    // As if the nodes were short of memory, so that some workers have to read their claims.
-    if (id % 3 === 0) {
-      const submit = rpc.submit.bind(rpc);
-      rpc.submit = (...args) => submit(...args).then(({ result, index }) => ({ result, index }));
-    }
-    if (slowRequestMs < Infinity) {
-      const submit = rpc.submit.bind(rpc);
-      const query = rpc.query.bind(rpc);
-      rpc.submit = (...args) => this.#time(submit(...args));
-      rpc.query = (...args) => this.#time(query(...args));
-    }
-    this.client = new Client(new RpcCalls(rpc, platform));
-    this.queue = this.client.queue("jobs");
-  }
-
-  get nowMs(): number {
-    return this.platform.process.trueMs;
-  }
-
-  /** Infinity kills the process. */
-  freeze(durationMs: number): void {
-    this.delays.add({ fromMs: this.nowMs, upToMs: this.nowMs + durationMs });
-    if (durationMs === Infinity) this.platform.process.kill();
-    else this.platform.process.pause(durationMs);
-  }
-
-  #time<T>(request: Promise<T>): Promise<T> {
-    const delay = { fromMs: this.nowMs, upToMs: Infinity };
-    this.delays.add(delay);
-    return request.finally(() => {
-      delay.upToMs = this.nowMs;
-      if (delay.upToMs - delay.fromMs <= this.slowRequestMs) this.delays.delete(delay);
-    });
-  }
 }
 
 class QueueRun {
@@ -430,38 +351,15 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
 
 /** Throws if the model is violated. Resolves to how often the rarer transitions happened. */
 export async function runQueueModel(seed: number, faults: Faults) {
-  const { world } = prepareRun({
-    seed,
-    // Delays follow the cluster's wall clock, which jumps at a failover if the hosts' clocks differ.
-    onCreate: ({ hosts }) => hosts.forEach(({ wallClock }) => wallClock.synchronize()),
-    override: {
-      nodes: 3,
-      safetyMs: FAULTS_MS,
-      ...NO_ASYNC_CLIENTS,
-      leaderIsolation: 0,
-      network: HEALTHY_NETWORK,
-      faults: { ...NO_FAULTS, ...faults === "all" && CLUSTER_FAULTS },
-      snapshotAfterBytes: 20_000,
-    },
-  });
+  const world = createQueueWorld(seed, faults);
   const run = new QueueRun(world, seed, faults);
   for (let i = 0; i < 3; i++) run.startWorker();
   for (let atMs = 3_000; atMs < FAULTS_MS; atMs += 2_700) world.queue.at(atMs, () => run.disturbWorker());
-  world.queue.at(FAULTS_MS, () => world.healCore(world.nodes));
   const producer = run.createApplication();
-  let isDone = false;
-  Promise.all([run.produce(producer), run.inspect(producer), run.redeploy(producer)]).then(() =>
+  const work = Promise.all([run.produce(producer), run.inspect(producer), run.redeploy(producer)]).then(() =>
     checkOutcomes(run, producer)
-  )
-    .catch((error) => run.problems.push(`${error}`)).finally(() => isDone = true);
-  // Listing yields through more promises than one round of settling covers.
-  while (!isDone && world.queue.nowMs < DRAIN_LIMIT_MS) {
-    producer.platform.hasPendingEvents = true;
-    await advanceAsync(world, run.applications, 100);
-  }
-  const problems = [...run.problems, ...isDone ? [] : ["the queue did not drain"]];
-  for (const { client } of run.applications) void client.close();
-  assertEquals(problems, [], `seed ${seed}, faults: ${faults}`);
+  );
+  await finishRun(run, producer, work, `seed ${seed}, faults: ${faults}`);
   const deliveries = run.messages.flatMap(({ deliveries }) => deliveries);
   return {
     blocked: run.messages.filter(({ blockMs }) => blockMs > 0).flatMap(({ deliveries }) => deliveries)
@@ -477,10 +375,12 @@ if (import.meta.main) {
   const [firstSeed = 1, seedCount = 100] = Deno.args.map(Number);
   for (let seed = firstSeed; seed < firstSeed + seedCount; seed++) {
     for (const faults of ["none", "workers", "all"] as const) {
-      await runQueueModel(seed, faults).catch((error) => {
-        console.error(`seed ${seed}: ${error}`);
-        Deno.exitCode = 1;
-      });
+      for (const run of [runQueueModel, runControlsModel]) {
+        await run(seed, faults).catch((error) => {
+          console.error(`seed ${seed}, ${run.name}: ${error}`);
+          Deno.exitCode = 1;
+        });
+      }
     }
     const doneCount = seed - firstSeed + 1;
     if (doneCount % 25 === 0) console.log(`${doneCount} of ${seedCount} seeds`);
