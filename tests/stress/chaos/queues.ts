@@ -1,5 +1,6 @@
 /**
  * Enqueues 50,000 messages while nodes and consumers are killed, and checks that each is handled or dead-lettered.
+ * Half of them are in groups. None of those may be handled before the previous one of its group.
  *
  * ```sh
  * deno task stress queues --minutes 1 [--seed S] [--nodes 1|3|5|7] [--no-faults]
@@ -28,7 +29,10 @@ const CONSUMERS = 4;
 const PROGRESS_MS = 10_000;
 const TIMEOUT_MS = 300_000;
 
+const GROUPS = 250;
+
 const isPoison = (id: number) => id % 100 === 0;
+const isGrouped = (id: number) => id % 2 === 1;
 
 async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: boolean): Promise<number> {
   await using cluster = await NodeCluster.start({ nodeCount });
@@ -87,6 +91,7 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
   );
   const lost = [...Array(MESSAGES).keys()].filter((id) => !(isPoison(id) ? dead : handled).has(id));
   const duplicates = deliveries.length - handled.size;
+  const overtaking = findOvertaking(deliveries);
   const { failed, completed } = await client.queue("jobs").stats();
   console.table({
     enqueued: MESSAGES,
@@ -95,12 +100,14 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
     "kept as failed": failed,
     lost: lost.length,
     duplicates,
+    "out of order": overtaking.length,
     ...Object.fromEntries(nemesis.counts),
   });
   const violations = [
     ...lost.slice(0, 10).map((id) =>
       `message ${id} ${dead.has(id) ? "failed although it is healthy" : "was lost"}`
     ),
+    ...overtaking.slice(0, 10).map((id) => `message ${id} was handled before the previous one of its group`),
     ...cluster.unexpectedExits,
   ];
   if (failed !== dead.size) violations.push(`${dead.size} messages were dead-lettered, but ${failed} kept`);
@@ -111,6 +118,15 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
   if (violations.length === 0) return 0;
   console.error(`VIOLATION with seed ${seed}:\n${violations.join("\n")}\n${cluster.lastLines()}`);
   return 1;
+}
+
+/** The grouped messages that were handled before their predecessor. A repeated delivery may come at any time. */
+function findOvertaking(deliveries: Uint32Array): number[] {
+  const handled = new Set<number>();
+  return [...deliveries].filter((id) => {
+    const previous = id - 2 * GROUPS;
+    return !handled.add(id).has(previous) && isGrouped(id) && previous >= 0;
+  });
 }
 
 async function isDrained(client: Client): Promise<boolean> {
@@ -124,8 +140,10 @@ async function produce(client: Client, durationMs: number): Promise<void> {
     await sleep(Math.max(0, startMs + durationMs * first / MESSAGES - performance.now()));
     const batch = client.atomic();
     for (let id = first; id < first + BATCH_SIZE; id++) {
-      batch.enqueue("jobs", { id, isPoison: isPoison(id) } satisfies Job, {
-        delayMs: id % 7 === 0 ? 500 : 0,
+      batch.enqueue("jobs", { id, isPoison: isPoison(id), failures: Number(id % 11 === 0) } satisfies Job, {
+        group: isGrouped(id) ? `tenant-${id % (2 * GROUPS)}` : undefined,
+        priority: id % 3,
+        delayMs: id % 7 === 0 && !isGrouped(id) ? 500 : 0,
         backoffScheduleMs: [10, 100],
         keysIfUndelivered: [`dead/${id}`],
       });
