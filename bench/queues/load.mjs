@@ -1,6 +1,7 @@
 /**
- * The load of `deno task bench queues`, through the public APIs of drafty and BullMQ. The systems take turns, after one
- * round to warm up. It prints samples as lines of JSON, and fails unless every job ran exactly once with its content.
+ * The load of `deno task bench queues`, through the public APIs of drafty, BullMQ and GroupMQ. The systems take turns, after one
+ * round to warm up. It prints samples as lines of JSON, and fails unless every job ran exactly once with its content,
+ * and in the order of its group.
  *
  * `bench/suite/queues.ts` starts the servers, and describes them in the only argument.
  */
@@ -13,6 +14,8 @@ import { pathToFileURL } from "node:url";
 
 const plan = JSON.parse(process.argv[2]);
 const BULK_JOBS = 500;
+const GROUPS = 1_000;
+const GROUPED = ", 1,000 groups";
 const LATENCY_INTERVAL_MS = 50;
 const US_PER_CLOCK_TICK = 10_000;
 
@@ -40,6 +43,8 @@ async function connectDrafty({ side, pids, servers, httpAddress }) {
     rowGroups: [pids.length === 1 ? "1 node" : "3 nodes"],
     add: (job) => queue.enqueue(job),
     addBulk: (jobs) => jobs.reduce((atomic, job) => atomic.enqueue(queue, job), producer.atomic()).commit(),
+    // A baseline may be from before groups.
+    addToGroup: queue.groups && ((job, group) => queue.enqueue(job, { group })),
     createWorker(concurrency, handler) {
       const stop = new AbortController();
       return {
@@ -87,6 +92,37 @@ async function connectBullMq({ side, pids, redisPort }) {
   };
 }
 
+async function connectGroupMq({ side, pids, redisPort }) {
+  const require = createRequire(`${plan.folder}/`);
+  const { Queue, Worker } = await import(pathToFileURL(`${plan.folder}/node_modules/groupmq/dist/index.js`));
+  const { Redis } = require("ioredis");
+  const redis = new Redis({ host: "127.0.0.1", port: redisPort, maxRetriesPerRequest: null }).on(
+    "error",
+    () => {},
+  );
+  const queue = new Queue({ redis, namespace: "jobs" });
+  return {
+    side,
+    pids,
+    rowGroups: ["1 node", "3 nodes"],
+    addToGroup: (data, groupId) => queue.add({ groupId, data }),
+    createWorker(concurrency, handler) {
+      let worker;
+      return {
+        // A worker starts as soon as it is created.
+        run: () =>
+          void (worker = new Worker({
+            queue,
+            concurrency,
+            handler: ({ data }) => Promise.resolve(handler(data)),
+          })),
+        close: () => worker.close(),
+      };
+    },
+    count: async () => await queue.getWaitingCount() + await queue.getActiveCount(),
+  };
+}
+
 function readServerCpuUs({ pids }) {
   const readTicks = (pid) =>
     readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ").slice(11, 13);
@@ -121,14 +157,17 @@ async function measure(system, name, count, work) {
   ];
 }
 
-function enqueue(system, count, concurrency) {
+function enqueue(system, count, concurrency, isGrouped = false) {
   let next = 0;
   const produce = async () => {
-    while (next < count) await system.add(createJob(next++));
+    while (next < count) {
+      const job = createJob(next++);
+      await (isGrouped ? system.addToGroup(job, `group-${job.n % GROUPS}`) : system.add(job));
+    }
   };
   return measure(
     system,
-    `enqueue, ${concurrency} in flight`,
+    `enqueue, ${concurrency} in flight${isGrouped ? GROUPED : ""}`,
     count,
     () => Promise.all(Array.from({ length: concurrency }, produce)),
   );
@@ -144,7 +183,7 @@ function enqueueBulk(system, count) {
 }
 
 /** Runs jobs 0 to `count` - 1. The time ends when the server has the last acknowledgement. */
-async function drain(system, count, concurrency, onStart = () => {}) {
+async function drain(system, count, concurrency, { onStart = () => {}, isGrouped = false } = {}) {
   const runs = new Uint8Array(count);
   let left = count;
   let damaged = 0;
@@ -153,17 +192,26 @@ async function drain(system, count, concurrency, onStart = () => {}) {
   const worker = await system.createWorker(concurrency, ({ n, body }) => {
     onStart(n);
     if (!(n < count) || body !== createJob(n).body) damaged++;
+    if (isGrouped && runs[n - GROUPS] === 0) damaged++;
     if (runs[n]++ === 0 && --left === 0) onLast();
   });
   let running;
-  const samples = await measure(system, `process, concurrency ${concurrency}`, count, async () => {
-    running = worker.run();
-    await last;
-    while (await system.count() > 0) await sleep(1);
-  });
+  const samples = await measure(
+    system,
+    `process, concurrency ${concurrency}${isGrouped ? GROUPED : ""}`,
+    count,
+    async () => {
+      running = worker.run();
+      await last;
+      while (await system.count() > 0) await sleep(1);
+    },
+  );
   await worker.close();
   await running;
-  assert(damaged === 0 && runs.every((times) => times === 1), `${system.side} repeated or damaged a job`);
+  assert(
+    damaged === 0 && runs.every((times) => times === 1),
+    `${system.side} repeated, reordered or damaged a job`,
+  );
   return samples;
 }
 
@@ -171,7 +219,9 @@ async function drain(system, count, concurrency, onStart = () => {}) {
 async function measureLatency(system, count) {
   const sentMs = [];
   const latenciesMs = [];
-  const pending = [drain(system, count, 10, (n) => latenciesMs.push(performance.now() - sentMs[n]))];
+  const pending = [
+    drain(system, count, 10, { onStart: (n) => latenciesMs.push(performance.now() - sentMs[n]) }),
+  ];
   const firstMs = performance.now() + 200;
   for (let n = 0; n < count; n++) {
     await sleep(Math.max(0, firstMs + LATENCY_INTERVAL_MS * n - performance.now()));
@@ -189,7 +239,7 @@ async function measureLatency(system, count) {
 
 async function runRound(system) {
   const [few, some, many] = [300, 2_000, 6_000].map(scaled);
-  return [
+  const plain = system.add === undefined ? [] : [
     ...await enqueue(system, few, 1),
     ...await drain(system, few, 1),
     ...await enqueue(system, some, 64),
@@ -197,6 +247,12 @@ async function runRound(system) {
     ...await enqueueBulk(system, many),
     ...await drain(system, many, 100),
     ...await measureLatency(system, Math.max(5, scaled(30))),
+  ];
+  if (system.addToGroup === undefined) return plain;
+  return [
+    ...plain,
+    ...await enqueue(system, many, 64, true),
+    ...await drain(system, many, 100, { isGrouped: true }),
   ];
 }
 
@@ -233,7 +289,9 @@ function report({ side, rowGroups }, samples) {
 }
 
 const systems = await Promise.all(
-  plan.systems.map((system) => system.redisPort ? connectBullMq(system) : connectDrafty(system)),
+  plan.systems.map((system) =>
+    ({ BullMQ: connectBullMq, GroupMQ: connectGroupMq }[system.library] ?? connectDrafty)(system)
+  ),
 );
 for (const system of systems) await runRound(system);
 for (let round = 0; round < plan.rounds; round++) {
@@ -243,6 +301,7 @@ for (let round = 0; round < plan.rounds; round++) {
   }
 }
 // Nothing is timed from here on, so the systems need not take turns.
-const memory = await Promise.all(systems.map((system) => measureMemory(system, scaled(80_000))));
-for (const [at, system] of systems.entries()) report(system, memory[at]);
+const plainSystems = systems.filter(({ add }) => add !== undefined);
+const memory = await Promise.all(plainSystems.map((system) => measureMemory(system, scaled(80_000))));
+for (const [at, system] of plainSystems.entries()) report(system, memory[at]);
 process.exit();

@@ -72,7 +72,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "partition": { title: "A lock on a partitioned leader", measure: measurePartition },
   "deno-kv": { title: "Deno KV", measure: measureDenoKv },
   "deno-kv-queues": { title: "Deno KV queues", measure: measureDenoKvQueues },
-  "queues": { title: "Queues compared with BullMQ", measure: measureQueues, isLong: true },
+  "queues": { title: "Queues compared with BullMQ and GroupMQ", measure: measureQueues, isLong: true },
   "large": { title: "Large data sets", measure: measureLarge, optIn: true, isLong: true },
 };
 

@@ -1,6 +1,6 @@
 /**
- * drafty's queues compared with BullMQ on Redis. This starts the servers and installs the clients. The load is
- * `bench/queues/load.mjs`, which runs in Node, as BullMQ's users do.
+ * drafty's queues compared with BullMQ and GroupMQ on Redis. This starts the servers and installs the clients. The load is
+ * `bench/queues/load.mjs`, which runs in Node, as their users do.
  *
  * @module
  */
@@ -8,11 +8,12 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { freePorts } from "../../src/platform/net/free_ports.ts";
+import { measureBacklogs } from "../queues/backlog.ts";
 import { DraftyCluster } from "./drafty_cluster.ts";
 import { run, type Settings } from "./measurement.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const PACKAGES = ["bullmq@6.9.0", "ioredis@6.2.0"];
+const PACKAGES = ["bullmq@6.9.0", "groupmq@1.1.0", "ioredis@6.2.0"];
 /** The numbers of jobs are for this `--keys`, and scale with it. */
 const FULL_SCALE_KEYS = 100_000;
 
@@ -63,11 +64,15 @@ export async function measureQueues(settings: Settings): Promise<void> {
       cwd: Deno.makeTempDirSync({ dir: folder }),
       stdout: "null",
     });
-    systems.push({ side: `BullMQ, ${appendfsync}`, pids: [cleanup.use(redis.spawn()).pid], redisPort });
+    const pids = [cleanup.use(redis.spawn()).pid];
+    for (const library of appendfsync === "always" ? ["BullMQ", "GroupMQ"] : ["BullMQ"]) {
+      systems.push({ side: `${library}, ${appendfsync}`, library, pids, redisPort });
+    }
   }
   const plan = JSON.stringify({ folder, systems, rounds, scale: keys / FULL_SCALE_KEYS });
   // It prints its samples to this process's standard output.
   const { code } = await new Deno.Command("node", { args: [`${ROOT}bench/queues/load.mjs`, plan] }).spawn()
     .status;
   if (code !== 0) throw new Error(`the load exited with code ${code}`);
+  measureBacklogs(rounds, keys / FULL_SCALE_KEYS);
 }
