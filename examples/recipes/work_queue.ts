@@ -2,7 +2,7 @@ import { type Client, connect } from "@drafty/drafty/client";
 
 type Mail = { id: string; to: string };
 
-/** Use one `queue` for each kind of worker. If every retry fails, it keeps the mail for 14 days. */
+/** Use one `queue` for each kind of worker. If every retry fails, it keeps the mail as failed. */
 export function submit(client: Client, queue: string, mail: Mail) {
   return client.queue<Mail>(queue).enqueue(mail);
 }
