@@ -80,6 +80,11 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     retry: ["id"],
     retryAll: [],
     purge: [],
+    pause: [],
+    resume: [],
+    configure: [{}],
+    settings: [],
+    groups: [],
   }],
   [store.history, {
     enable: [],

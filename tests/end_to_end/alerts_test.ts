@@ -292,6 +292,11 @@ testOnProcesses("alerts on an old or large backlog, but not on a new and small o
   await assertAlerts(cluster.scrapes.slice(-1));
   const age = (text: string) => text.replace(/^(drafty_queue_age_seconds\S+) .*/m, "$1 1000");
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueueBacklogOld");
+  await client.queue().pause();
+  await cluster.scrapeWhen(/^drafty_queue_paused\S+ 1/m);
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueuePaused");
+  await client.queue().resume();
+  await cluster.scrapeWhen(/^drafty_queue_paused\S+ 0/m);
   // With many old queues, each is the oldest only briefly.
   const rotating = Array.from({ length: 20 }, (_, step) => {
     const ages = [0, 1, 2].map((tenant) =>

@@ -3,6 +3,8 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { createServer } from "node:http";
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
 import { connect, NonRetryableError, QuotaExceededError, RetryLaterError } from "../../src/client/mod.ts";
+import { goldenFile } from "../support/golden.ts";
+import expected from "./testdata/queue_guide.golden" with { type: "text" };
 import { programProblem, testOnProcesses } from "../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { failureText, runWith, successText } from "../support/cli/capture.ts";
@@ -288,3 +290,50 @@ testOnProcesses("the queue guide's repair makes only the jobs due that are too f
   const { ready, delayed } = await mail.stats();
   assertEquals({ ready, delayed }, { ready: 1_200, delayed: 1 });
 });
+
+testOnProcesses(
+  "an operator finds a blocked group, and pauses, limits and purges, with the CLI",
+  async () => {
+    await using cluster = new HttpCluster(1);
+    await cluster.start(1);
+    await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+    const enqueue = "queue enqueue orders 1 --backoff none --group";
+    let transcript = "";
+    const run = async (...lines: string[]) => {
+      for (const line of lines) {
+        const { out, err } = await runWith({}, ...line.split(" "), ...serverOptions(cluster));
+        const shown = line === "explain"
+          ? out.replaceAll("\n", " ").match(/1 queue is paused.*blocked shows which/)
+          : out + err;
+        transcript += `$ drafty ${line}\n${normalize(`${shown}`.replaceAll(/[\d.]+ m?s\b/g, "N"))}\n\n`;
+      }
+    };
+    await run(`${enqueue} a`, `${enqueue} a --priority -5`);
+    void client.queue("orders").listen(() => Promise.reject("expected"), { onError() {} });
+    await eventually(
+      "a failure",
+      WAIT_TIMEOUT_MS,
+      async () => (await client.queue("orders").stats()).failed > 0,
+    );
+    await run(
+      "queue pause orders",
+      ...Array(2).fill(`${enqueue} b --dedup-id x --dedup-until started`),
+      "explain",
+      "queue stats orders",
+      "queue groups orders",
+      "queue groups orders --blocked --json",
+      "queue list orders --group a",
+      "queue configure orders --concurrency 5 --rate-limit 100/1m --failed-retention 30d",
+      "queue configure orders --concurrency default --group-concurrency 2 --json",
+      "queue purge orders --group a",
+      "queue resume orders",
+      "queue settings orders",
+      "queue configure orders",
+      "queue configure orders --rate-limit 100",
+      "queue purge orders --group=",
+      `${enqueue} a --dedup-id x`,
+      `${enqueue} a --priority 1001`,
+    );
+    goldenFile(import.meta, expected)("controls", transcript);
+  },
+);

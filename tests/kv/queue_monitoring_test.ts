@@ -5,6 +5,7 @@ import { bytes } from "../support/kv/commands.ts";
 import {
   atomic,
   changeFields,
+  configureQueue,
   consumeFields,
   encodeStoreCommand,
   mutation,
@@ -43,6 +44,7 @@ class Tenants {
 
   /** Adds a job to a queue without ready messages, and fails it. */
   fail(name: string): void {
+    this.apply(configureQueue(name, { failedRetentionMs: 14 * DAY_MS }));
     this.enqueue(name);
     const id = { version: this.#index, position: 0 };
     const queue = bytes(name);
@@ -77,10 +79,11 @@ Deno.test("the worst queue of each alert is reported, whatever the others hold",
   for (const name of listNames("large", 120)) tenants.enqueue(name, 5_000);
   tenants.enqueue("z-large", 6_000);
   tenants.enqueue("z-larger", 7_000);
-  const expected = ["z-dropped", "z-failed", "z-large", "z-larger", "z-old"];
-  assertEquals([tenants.reportedNames.length, tenants.reportedNames.slice(-5)], [100, expected]);
+  tenants.apply(configureQueue("z-paused", { isPaused: 1 }));
+  const expected = ["z-dropped", "z-failed", "z-large", "z-larger", "z-old", "z-paused"];
+  assertEquals([tenants.reportedNames.length, tenants.reportedNames.slice(-6)], [100, expected]);
   tenants.reload();
-  assertEquals(tenants.reportedNames.slice(-5), expected);
+  assertEquals(tenants.reportedNames.slice(-6), expected);
   assertEquals(tenants.machine.assessQueues().failedMessages, 241);
 });
 

@@ -7,6 +7,7 @@ import { bytes } from "../support/kv/commands.ts";
 import {
   atomic,
   changeFields,
+  configureQueue,
   consumeFields,
   encodeStoreCommand,
   mutation,
@@ -166,8 +167,12 @@ Deno.test("the messages of a transaction count together, in one queue or in seve
 
 Deno.test("the counts of dropped messages take a small part of the quota", () => {
   const store = new SmallStore();
-  for (let n = 0; n < 300; n++) store.settle(`q${n}`, store.fill(`q${n}`, 0, 1), "fail");
+  for (let n = 0; n < 300; n++) {
+    store.settle(`q${n}`, store.fill(`q${n}`, 0, 1), "fail");
+    store.apply(configureQueue(`q${n}`, { failedRetentionMs: 1 }));
+  }
   store.machine.advanceTime({ index: ++store.index, timeMs: 0, elapsedMs: 15 * 86_400_000 });
+  for (let n = 0; n < 300; n++) store.apply(configureQueue(`q${n}`, { failedRetentionMs: 0 }));
   assertEquals(store.report("q0").dropped, 1);
   assertLess(store.machine.usedBytes - DATABASE_OVERHEAD_BYTES, QUOTA_BYTES / 30);
 });

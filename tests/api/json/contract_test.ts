@@ -180,7 +180,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
   for (const action of ["release", "postpone", "fail", "acknowledge"]) {
     const { receipt, ...message } =
       (await call(200, "POST /v1/queues/a/b/claim?db=d", { json: { ttl_ms: 60_000 } })).message;
-    assertEquals(message, { id, attempt: 1, suspect: false, json: job.json });
+    assertEquals(message, { id, group: null, priority: 0, attempt: 1, suspect: false, json: job.json });
     for (const status of [200, 409]) {
       for (const each of ["extend", action]) {
         await post(status, each, { receipt, ...each === "postpone" && { delay_ms: 600_000 } });
@@ -195,10 +195,38 @@ slowTest("the server and its OpenAPI document agree", async () => {
     await post(action === "fail" || action === "postpone" ? 200 : 404, "retry", { id });
   }
   await post(404, "cancel", { id });
-  await post(200, "cancel", await post(200, "messages", job));
+  await post(200, "cancel", { id: (await post(200, "messages", job)).id });
   await post(200, "messages", { value: "later", delay_ms: 600_000 });
   assertEquals((await call(200, "GET /v1/queues/a%2Fb/stats?db=d")).delayed, 1);
   assertEquals((await call(200, "GET /v1/queues/a%2Fb/activity?db=d")).minutes.length, 60);
+  const controlled = { json: 1, group: "g", priority: 2, deduplication: { id: "x", until: "started" } };
+  const original = await post(200, "messages", controlled);
+  assertEquals(await post(200, "messages", controlled), { id: original.id, is_duplicate: true });
+  const settings = {
+    concurrency: 3,
+    group_concurrency: 2,
+    rate_limit: { max: 1, window_ms: 9 },
+    failed_retention_ms: null,
+  };
+  await post(200, "configure", settings);
+  for (const action of ["pause", "resume"]) {
+    await call(200, `POST /v1/queues/a/b/${action}?db=d`, { headers: { "Idempotency-Key": action } });
+    assertEquals(await call(200, "GET /v1/queues/a/b/settings?db=d"), {
+      ...settings,
+      is_paused: action === "pause",
+    });
+  }
+  assertEquals((await call(200, "GET /v1/queues/a/b/groups?db=d&blocked=false&limit=1")).groups[0].name, "g");
+  await post(200, "messages", { json: 2, group: "g" });
+  const page = await call(200, "GET /v1/queues/a/b/messages?db=d&state=ready&group=g&limit=1");
+  const rest = await call(200, `GET /v1/queues/a/b/messages?db=d&state=ready&group=g&cursor=${page.cursor}`);
+  assertEquals([...page.messages, ...rest.messages].map(({ json, priority }) => [json, priority]), [[1, 2], [
+    2,
+    0,
+  ]]);
+  assertEquals(await call(200, "POST /v1/queues/a/b/purge?db=d", { json: { state: "all", group: "g" } }), {
+    count: 2,
+  });
   assertEquals(await call(200, "POST /v1/queues/a/b/retry-all?db=d"), { count: 0 });
   assertEquals(await call(200, "POST /v1/queues/a/b/purge?db=d", { json: { state: "delayed" } }), {
     count: 1,

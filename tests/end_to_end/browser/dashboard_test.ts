@@ -503,3 +503,54 @@ browserTest("a plain Save never takes a key off its lease", async (browser) => {
   const save = page.getByRole("dialog").getByRole("button", { name: "Save" });
   assertEquals(await save.innerText(), "Save without lease");
 });
+
+browserTest(
+  "a queue is paused and configured, and a blocked group found and purged, in the dashboard",
+  async (browser) => {
+    await using cluster = await ApiCluster.start();
+    await using client = await connect({ servers: cluster.servers, token: "admin-token", timeoutMs: 20_000 });
+    const orders = client.queue("orders");
+    const group = "<b>a&b/c</b>";
+    for (const order of [1, 2, 3]) {
+      await orders.enqueue({ order }, {
+        group,
+        priority: 5,
+        backoffScheduleMs: [],
+      });
+    }
+    await orders.configure({ failedRetentionMs: 1_000_000 });
+    void orders.listen(() => Promise.reject("expected"), { onError() {} });
+
+    const page = await openDashboard(browser, cluster);
+    await signIn(page, "admin-token");
+    await follow(page, "orders (1)");
+    await waitForText(page, "Queue orders", "2 behind their group, 1 blocked group");
+    await press(page, "Pause");
+    await confirm(page, "Pause");
+    await waitForText(page, "Queue orders", "Held back: paused");
+    await orders.enqueue({ order: 4 }, { group: "other" });
+    await press(page, "Configure");
+    await page.getByLabel("Concurrency", { exact: true }).fill("7");
+    await page.getByLabel("Starts per window").fill("100");
+    await checkScreens(page, "queue-settings");
+    await confirm(page, "Configure");
+    await waitForText(page, "Queue orders", "Concurrency: 7");
+    assertEquals(await orders.settings(), {
+      concurrency: 7,
+      groupConcurrency: 1,
+      rateLimit: { max: 100, windowMs: 1_000 },
+      failedRetentionMs: 1_000_000,
+      isPaused: true,
+    });
+    await follow(page, "Groups");
+    await page.getByRole("row", { name: `${group} 2 0 0 1 Yes` }).waitFor();
+    await checkScreens(page, "queue-groups");
+    await follow(page, "2");
+    await waitForText(page, "Queue orders", "order: 3");
+    await checkScreens(page, "queue-group");
+    await press(page, "Purge");
+    await confirm(page, "Purge");
+    await waitForText(page, "Queue orders", "No ready messages");
+    assertEquals((await orders.stats()).ready, 1);
+  },
+);

@@ -30,6 +30,8 @@ const FIELDS: StoreCommands = {
   revokeCredentials: { credentials: ["certificate:shop:0"] },
   consume: consumeFields(),
   changeMessages: changeFields(),
+  configureQueue: { database: "", queue: bytes("k"), changes: [{ name: "concurrency", value: 1 }] },
+  purgeGroup: { database: "", queue: bytes("k"), group: bytes("g"), state: "any", limit: 1 },
   setHistory: { database: "db", enabled: true, retention: DEFAULT_RETENTION },
   transaction: putTransaction("db", "k"),
   compact: { database: "db", revision: 1 },
@@ -52,4 +54,8 @@ export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
       atomic([mutation(kind, "k1", kind === "enqueue" ? queueMessage() : "", range)]),
     ] as const;
   }),
+  [
+    "atomic enqueue with controls",
+    atomic([mutation("enqueue", "k1", queueMessage({}, { group: bytes("g") }))]),
+  ],
 ]);

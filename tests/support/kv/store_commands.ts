@@ -12,12 +12,15 @@ import {
   type ChangeMessages,
   type Consume,
   encodeQueueMessage,
+  MAX_PRIORITY,
+  type MessageControls,
   type Mutation,
   MUTATION_DEFAULTS,
   type QueueMessage,
   type Range,
   READ_RESULT,
   type ReadResult,
+  type SettingChange,
   STORE_COMMANDS,
   STORE_QUERIES,
   type Transaction,
@@ -68,14 +71,32 @@ export function atomic(mutations: Mutation[], rest: Partial<Atomic> = {}): Uint8
   return encodeStoreCommand("atomic", { database: "", checks: [], mutations, ...rest });
 }
 
-export function queueMessage(rest: Partial<QueueMessage> = {}): Uint8Array {
+export function queueMessage(
+  rest: Partial<QueueMessage> = {},
+  controls?: Partial<MessageControls>,
+): Uint8Array {
+  const defaults = {
+    group: NO_BYTES,
+    rank: MAX_PRIORITY,
+    deduplicationId: NO_BYTES,
+    until: "finished",
+    sequence: 0,
+  } as const;
   return encodeQueueMessage({
     value: bytes("job"),
     encoding: "bytes",
     backoffScheduleMs: [],
     keysIfUndelivered: [],
     ...rest,
-  });
+  }, controls && { ...defaults, ...controls });
+}
+
+export function configureQueue(
+  name: string,
+  settings: Partial<Record<SettingChange["name"], number>>,
+): Uint8Array {
+  const changes = Object.entries(settings).map(([name, value]) => ({ name, value }) as SettingChange);
+  return encodeStoreCommand("configureQueue", { database: "", queue: bytes(name), changes });
 }
 
 export function consumeFields(rest: Partial<Consume> = {}): Consume {
