@@ -167,7 +167,8 @@ export const NO_FAULTS: FaultRates = {
 };
 
 /**
- * Settings that disable the promise-based clients and those of the queue, for runs that they would merely slow down.
+ * Settings that disable the promise-based clients and those of the queue, for runs that they would merely
+ * slow down.
  */
 export const NO_ASYNC_CLIENTS = {
   etcdClients: 0,

@@ -1,7 +1,7 @@
 /**
- * The load of `deno task bench queues`, through the public APIs of drafty, BullMQ and GroupMQ. The systems take turns, after one
- * round to warm up. It prints samples as lines of JSON, and fails unless every job ran exactly once with its content,
- * and in the order of its group.
+ * The load of `deno task bench queues`, through the public APIs of drafty, BullMQ and GroupMQ. The systems
+ * take turns, after one round to warm up. It prints samples as lines of JSON, and fails unless every job ran
+ * exactly once with its content, and in the order of its group.
  *
  * `bench/suite/queues.ts` starts the servers, and describes them in the only argument.
  */

@@ -1,6 +1,6 @@
 /**
- * drafty's queues compared with BullMQ and GroupMQ on Redis. This starts the servers and installs the clients. The load is
- * `bench/queues/load.mjs`, which runs in Node, as their users do.
+ * drafty's queues compared with BullMQ and GroupMQ on Redis. This starts the servers and installs the
+ * clients. The load is `bench/queues/load.mjs`, which runs in Node, as their users do.
  *
  * @module
  */

@@ -19,13 +19,17 @@ export const MAX_PRIORITY = 1_000;
 export const MAX_DEDUPLICATED_ENQUEUES = 64;
 /** The most groups that a `queueGroups` query returns. */
 export const MAX_LISTED_GROUPS = 1_000;
-/** How long failed messages are kept in Deno KV's queue by default, and in every queue at level 0: 14 days. */
+/**
+ * How long failed messages are kept in Deno KV's queue by default, and in every queue at level 0: 14 days.
+ */
 export const DENO_FAILED_RETENTION_MS = 1_209_600_000;
 
 /** A group's name, in UTF-8. */
 export const GROUP_NAME: Schema<Uint8Array> = bytes({ min: 1, max: MAX_GROUP_BYTES });
 
-/** What decides when a message starts. It follows the `QueueMessage`, unless all fields have their defaults. */
+/**
+ * What decides when a message starts. It follows the `QueueMessage`, unless all fields have their defaults.
+ */
 export type MessageControls = {
   /** Empty for a message without a group. */
   readonly group: Uint8Array;

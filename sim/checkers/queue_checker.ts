@@ -1,8 +1,8 @@
 /**
  * Checks the order, the limits and the deduplication of one queue after every log entry.
  *
- * It takes each job's controls and the queue's settings from the log, and asks the store only which state each
- * job is in. A store that misreads or forgets a control is therefore caught.
+ * It takes each job's controls and the queue's settings from the log, and asks the store only which state
+ * each job is in. A store that misreads or forgets a control is therefore caught.
  *
  * @module
  */
@@ -137,7 +137,9 @@ export class QueueChecker {
     }
   }
 
-  /** Checks that a claim has left no job that could start, and has passed over none with a higher priority. */
+  /**
+   * Checks that a claim has left no job that could start, and has passed over none with a higher priority.
+   */
   #checkClaim(command: Consume, outcome: ByteReader, started: readonly Job[]): void {
     if (!isChecked(command) || command.limit === 0 || ATOMIC_RESULT.read(outcome).status !== "done") return;
     const { count } = QUEUE_RESULT.read(outcome);

@@ -1,6 +1,7 @@
 /**
- * A simulated producer, worker and operator of one queue. It sends the store's commands directly, so it can do
- * what the real consumer avoids, such as using a claim long after it has lapsed. `QueueChecker` checks the log.
+ * A simulated producer, worker and operator of one queue. It sends the store's commands directly, so it can
+ * do what the real consumer avoids, such as using a claim long after it has lapsed. `QueueChecker` checks the
+ * log.
  *
  * @module
  */

@@ -71,7 +71,10 @@ export interface QueueSettings {
   readonly isPaused: boolean;
 }
 
-/** The argument of `queue.configure()`. A setting that is left out stays as it is, and null restores its default. */
+/**
+ * The argument of `queue.configure()`. A setting that is left out stays as it is, and null restores its
+ * default.
+ */
 export type QueueConfiguration = {
   readonly [Name in Exclude<keyof QueueSettings, "isPaused">]?: QueueSettings[Name] | null | undefined;
 };

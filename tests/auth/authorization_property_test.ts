@@ -229,6 +229,20 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
         changeFields({ database: fields.database(), queue: fields.key() }),
       ),
     ),
+  configureQueue: (fields) =>
+    submit(
+      encodeStoreCommand("configureQueue", { database: fields.database(), queue: fields.key(), changes: [] }),
+    ),
+  purgeGroup: (fields) =>
+    submit(
+      encodeStoreCommand("purgeGroup", {
+        database: fields.database(),
+        queue: fields.key(),
+        group: hex("00"),
+        state: "any",
+        limit: 1,
+      }),
+    ),
   acquireLock(fields) {
     const lock = { database: fields.database(), name: fields.key() };
     return submit(encodeStoreCommand("acquireLock", { ...lock, value: lock.name, lease: 1, wait: true }));
@@ -323,6 +337,30 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
     ),
   queueStats: (fields) =>
     query(encodeStoreQuery("queueStats", { database: fields.database(), queue: fields.key() })),
+  queueSettings: (fields) =>
+    query(encodeStoreQuery("queueSettings", { database: fields.database(), queue: fields.key() })),
+  queueGroups: (fields) =>
+    query(
+      encodeStoreQuery("queueGroups", {
+        database: fields.database(),
+        queue: fields.key(),
+        onlyBlocked: false,
+        limit: 1,
+      }),
+    ),
+  groupMessages: (fields) =>
+    query(
+      encodeStoreQuery("groupMessages", {
+        database: fields.database(),
+        queue: fields.key(),
+        group: hex("00"),
+        state: "ready",
+        start: hex("00"),
+        reverse: false,
+        limit: 10,
+        upToVersion: 1,
+      }),
+    ),
   revisionAt: (fields) =>
     query(encodeStoreQuery("revisionAt", { database: fields.knownDatabase(), timeMs: 1 })),
   historyStatus: (fields) => query(encodeStoreQuery("historyStatus", { database: fields.knownDatabase() })),

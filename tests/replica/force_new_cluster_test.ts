@@ -20,9 +20,9 @@ Deno.test("a new cluster starts at this build's feature level, and so keeps old 
     "consume",
     consumeFields({ updates: [{ action: "fail", id: { version: 2, position: 0 }, claim: 3, error: "" }] }),
   );
-  const disk = createDisk();
+  const disk = new SimDisk({ random: () => 0.5 });
   const inspection = { lastIndex: old.store.lastApplied, hardState: { currentTerm: 2 } };
-  const options = { clusterUid: "ab".repeat(16), generateId: () => new Uint8Array(16).fill(7), nowMs: 0 };
+  const options = { clusterUid: "ab".repeat(16), generateId: () => new Uint8Array(16).fill(7) };
   writeNewCluster(disk, "/data", { clusterId: "local", node: 1, inspection, store: old.store }, options);
 
   const store = new Store();

@@ -1,7 +1,7 @@
 /**
- * Runs the real queue consumer on a queue with groups, priorities, deduplication, limits and pauses. `QueueChecker`
- * checks each claim in the log. This checks what the handlers see, and that the queue drains, which it does only if
- * the store wakes a worker whenever a job can start.
+ * Runs the real queue consumer on a queue with groups, priorities, deduplication, limits and pauses.
+ * `QueueChecker` checks each claim in the log. This checks what the handlers see, and that the queue drains,
+ * which it does only if the store wakes a worker whenever a job can start.
  */
 import { assert, assertEquals } from "@std/assert";
 import { QUEUE_DATABASE } from "../../packraft/mod.ts";

@@ -1,6 +1,6 @@
 /**
- * The enqueues of a transaction. They are planned first, which finds the duplicates and measures the rest, and
- * are executed only if the whole transaction fits.
+ * The enqueues of a transaction. They are planned first, which finds the duplicates and measures the rest,
+ * and are executed only if the whole transaction fits.
  *
  * @module
  */

@@ -116,7 +116,8 @@ function rank(queues: readonly QueueSummary[], severity: (queue: QueueSummary) =
 /**
  * Ranks the queues that are not paused by the age of their oldest ready message, oldest first. A summary
  * overstates that age once workers have taken the oldest message, so this looks up the true age of the queues
- * that seem oldest, and corrects their summaries. If there are too many to look up, later scrapes reach the others.
+ * that seem oldest, and corrects their summaries. If there are too many to look up, later scrapes reach the
+ * others.
  */
 function rankByAge({ databases, now }: State, queues: readonly QueueSummary[]): QueueSummary[] {
   const entries = databases.get(QUEUE_DATABASE)?.entries;

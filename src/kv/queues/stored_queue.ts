@@ -1,6 +1,6 @@
 /**
- * The storage of one queue (see `queue_keys.ts`). Whenever a message moves, it keeps the index, the subqueues,
- * the deduplication ids and the waking of consumers in step.
+ * The storage of one queue (see `queue_keys.ts`). Whenever a message moves, it keeps the index, the
+ * subqueues, the deduplication ids and the waking of consumers in step.
  *
  * @module
  */
@@ -60,7 +60,9 @@ export interface StoredMessage {
   readonly controls: MessageControls | undefined;
 }
 
-/** Where a message moves. `isFront` keeps a message with a priority ahead of the others with that priority. */
+/**
+ * Where a message moves. `isFront` keeps a message with a priority ahead of the others with that priority.
+ */
 type Destination = MessageLocation & { readonly isFront?: boolean };
 
 /**

@@ -165,7 +165,9 @@ export class Subqueues {
     return (this.#entries.read(key, SUBQUEUE)?.claimed ?? 0) < this.#limits.groupConcurrency;
   }
 
-  /** Called before a message that is in no subqueue becomes ready. The first such message takes a new turn. */
+  /**
+   * Called before a message that is in no subqueue becomes ready. The first such message takes a new turn.
+   */
   beforeOrdinaryReady(): void {
     if (this.#hasAny && !this.#entries.hasAny(this.#entries.keys.range("ordinary"))) this.#endOrdinaryTurn();
   }

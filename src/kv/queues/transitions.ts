@@ -145,7 +145,9 @@ export class QueueTransitions {
     return true;
   }
 
-  /** The oldest failed message, with the time until its retention ends; undefined if none is to be deleted. */
+  /**
+   * The oldest failed message, with the time until its retention ends; undefined if none is to be deleted.
+   */
   #findNextDrop(): { readonly location: MessageLocation; readonly inMs: number } | undefined {
     const queue = this.#queue;
     const retentionMs = findFailedRetentionMs(this.#state, queue.keys, queue.limits.settings);
@@ -154,8 +156,8 @@ export class QueueTransitions {
   }
 
   /**
-   * Makes the "retention" key expire when the oldest failed message is due for deletion. With one such key for
-   * the whole queue, a new retention applies to the existing messages without rewriting them.
+   * Makes the "retention" key expire when the oldest failed message is due for deletion. With one such key
+   * for the whole queue, a new retention applies to the existing messages without rewriting them.
    */
   #scheduleDrop(): void {
     if (this.#state.featureLevel < QUEUE_CONTROLS_LEVEL) return;
@@ -222,7 +224,9 @@ export class QueueTransitions {
     return { ...this.#conclude(count, 0), lost, suspects: suspects.map(({ id }) => id) };
   }
 
-  /** Claims up to `limit` messages of a kind. `foundCount` includes any that were too large for this command. */
+  /**
+   * Claims up to `limit` messages of a kind. `foundCount` includes any that were too large for this command.
+   */
   #claimNext(
     kind: "ordinary" | "suspect",
     limit: number,

@@ -115,7 +115,8 @@ export class Wakeups {
 
   /**
    * How many messages other than suspects the limits let start. The last of the capacity is reserved for a
-   * suspect. Consumers learn of a suspect only while it can be claimed, so a backlog would starve it otherwise.
+   * suspect. Consumers learn of a suspect only while it can be claimed, so a backlog would starve it
+   * otherwise.
    */
   get ordinaryCapacity(): number {
     const { capacity } = this.#limits;

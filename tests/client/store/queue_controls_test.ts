@@ -1,4 +1,7 @@
-/** Groups, priorities, deduplication, pauses and limits, with the real client and state machine on virtual time. */
+/**
+ * Groups, priorities, deduplication, pauses and limits, with the real client and state machine on virtual
+ * time.
+ */
 import { assert, assertEquals, assertLessOrEqual, assertRejects } from "@std/assert";
 import { type ClaimUpdate, QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { createQueueCalls, parseMessageId } from "../../../src/calls/mod.ts";

@@ -120,7 +120,9 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
   return 1;
 }
 
-/** The grouped messages that were handled before their predecessor. A repeated delivery may come at any time. */
+/**
+ * The grouped messages that were handled before their predecessor. A repeated delivery may come at any time.
+ */
 function findOvertaking(deliveries: Uint32Array): number[] {
   const handled = new Set<number>();
   return [...deliveries].filter((id) => {

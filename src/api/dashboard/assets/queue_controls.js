@@ -10,7 +10,9 @@ import { actionButton, field, table } from "./widgets.js";
 /** @import { Queue, QueueGroup, QueueSettings } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 /** @typedef {keyof typeof LABELS} State */
-/** @typedef {Pick<Queue, "db" | "name"> & { group?: string | null }} QueueName A queue, or one group in it. */
+/**
+ * @typedef {Pick<Queue, "db" | "name"> & { group?: string | null }} QueueName A queue, or one group in it.
+ */
 
 export const LABELS = { ready: "Ready", delayed: "Delayed", claimed: "Claimed", failed: "Failed" };
 export const STATES = /** @type {State[]} */ (Object.keys(LABELS));
@@ -41,7 +43,12 @@ export function formatHolds({ is_paused, is_at_limit, ready, waiting, blocked_gr
   ].filter(Boolean).join(", ");
 }
 
-/** The queue's settings, with the buttons that change them. @param {App} app @param {Queue} queue @param {QueueSettings} settings */
+/**
+ * The queue's settings, with the buttons that change them.
+ * @param {App} app
+ * @param {Queue} queue
+ * @param {QueueSettings} settings
+ */
 export function queueControls(app, queue, settings) {
   const { concurrency, group_concurrency, rate_limit, failed_retention_ms } = settings;
   const text = [

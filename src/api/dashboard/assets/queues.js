@@ -1,5 +1,6 @@
 /**
- * The queue views: the list of queues, the messages and groups of one queue, and the lookup of a message by its id.
+ * The queue views: the list of queues, the messages and groups of one queue, and the lookup of a message by
+ * its id.
  *
  * @module
  */
@@ -83,7 +84,8 @@ function linkToMessage({ db, name }, id) {
 }
 
 /**
- * Names the queues that are nearly full, paused or have failed messages, among those that the viewer can read.
+ * Names the queues that are nearly full, paused or have failed messages, among those that the viewer can
+ * read.
  * @param {App} app
  */
 export function QueueNotices({ paused }) {

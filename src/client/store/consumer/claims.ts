@@ -95,7 +95,10 @@ export class Claims<T> {
     return claims;
   }
 
-  /** Sends a command. None may be in flight. Without `wanted`, it claims nothing, and leaves the idle list alone. */
+  /**
+   * Sends a command. None may be in flight. Without `wanted`, it claims nothing, and leaves the idle list
+   * alone.
+   */
   send(wanted?: Partial<Consume>): Promise<QueueCommandResult> {
     const sending = this.#send(wanted);
     const onEnd = () => this.inFlight = undefined;
@@ -228,9 +231,9 @@ export class Claims<T> {
   }
 
   /**
-   * Reads the messages of a claim, which cannot be renewed before they have arrived. So this gives up on a slow
-   * node if another can serve the retry. Otherwise, or while downloads stay slow, it allows as long as for a
-   * command, because every retry would start the download again.
+   * Reads the messages of a claim, which cannot be renewed before they have arrived. So this gives up on a
+   * slow node if another can serve the retry. Otherwise, or while downloads stay slow, it allows as long as
+   * for a command, because every retry would start the download again.
    */
   async #read(version: number): Promise<MessageRecord[]> {
     const { queue, batchSize, finished } = this.#context;

@@ -1,7 +1,7 @@
 /**
- * The consumer behind `Queue.listen` and `Kv.listenQueue`. It claims messages, starts their handlers and reports
- * the outcomes. When nothing can be claimed, it waits for the store to wake it. `claims.ts` renews the claims
- * meanwhile.
+ * The consumer behind `Queue.listen` and `Kv.listenQueue`. It claims messages, starts their handlers and
+ * reports the outcomes. When nothing can be claimed, it waits for the store to wake it. `claims.ts` renews
+ * the claims meanwhile.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Keeps suspects apart from other jobs. A suspect is a message whose claims have repeatedly lapsed (expired), so
- * it may be crashing its workers. It runs alone, so that if the process dies, no other message is blamed.
+ * Keeps suspects apart from other jobs. A suspect is a message whose claims have repeatedly lapsed (expired),
+ * so it may be crashing its workers. It runs alone, so that if the process dies, no other message is blamed.
  *
  * @module
  */
@@ -18,8 +18,8 @@ const ISOLATION_MS = 30_000;
 const LAST_ISOLATION_MS = 600_000;
 
 /**
- * The one consumer in each process, if any, that is claiming, running or settling a suspect. There is only one
- * because a crash affects all queues.
+ * The one consumer in each process, if any, that is claiming, running or settling a suspect. There is only
+ * one because a crash affects all queues.
  */
 const owners = new WeakMap<ClientPlatform, Isolation>();
 
