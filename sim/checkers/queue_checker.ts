@@ -142,11 +142,11 @@ export class QueueChecker {
    */
   #checkClaim(command: Consume, outcome: ByteReader, started: readonly Job[]): void {
     if (!isChecked(command) || command.limit === 0 || ATOMIC_RESULT.read(outcome).status !== "done") return;
-    const { count } = QUEUE_RESULT.read(outcome);
+    const { count, suspects, hasSuspects } = QUEUE_RESULT.read(outcome);
     const { isPaused, concurrency, rateMax } = this.#settings;
     const ready = this.#jobs.filter(({ state }) => state === "ready");
     // Suspects run alone, whatever their priority.
-    if ([...ready, ...started].some(({ isSuspect }) => isSuspect)) return;
+    if (hasSuspects || suspects.length > 0 || ready.some(({ isSuspect }) => isSuspect)) return;
     const startable = ready.filter((job) => this.#canStart(job));
     if (startable.length < ready.length) this.counts.heldByGroup++;
     for (const job of startable) {

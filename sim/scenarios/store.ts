@@ -9,6 +9,7 @@ import { scenario } from "../dsl/scenario.ts";
 import { setMutation } from "../dsl/store_steps.ts";
 import { SERVICE_SCENARIOS } from "../etcd/scenarios.ts";
 import { SLICED_SCENARIOS } from "../etcd/sliced_scenarios.ts";
+import { createJob, QUEUE } from "../workload/queue_client.ts";
 
 export const STORE_SCENARIOS = [
   scenario("lost-update", {
@@ -155,6 +156,45 @@ export const STORE_SCENARIOS = [
     write(second);
     write(first);
     c.store.read();
+  }),
+
+  scenario("queue-controls", {
+    nodes: 3,
+    description: "a queue keeps the order of a group, its limits and its deduplication ids",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    const enqueue = (description: string, ...jobs: Parameters<typeof createJob>[0][]) =>
+      c.store.submit(description, "atomic", { database: "", checks: [], mutations: jobs.map(createJob) });
+    const claim = () => {
+      const fields = {
+        updates: [],
+        limit: 5,
+        acceptsSuspect: false,
+        ttlMs: 60_000,
+        consumer: 0,
+        idleMs: 0,
+        idleVersion: 0,
+      };
+      c.store.start("claim up to 5 jobs", "consume", { ...QUEUE, ...fields });
+      c.advance(1_200);
+    };
+    const deduplication = { id: "x", until: "finished" } as const;
+    c.advance(1_000); // for the feature level to be raised
+    enqueue("enqueue a job with an id, and an urgent one of the same group", { group: "a", deduplication }, {
+      group: "a",
+      priority: 9,
+    });
+    claim();
+    enqueue("enqueue the same id again, and five other jobs", { deduplication }, {}, {}, {}, {}, {});
+    c.store.submit("allow 4 jobs at a time, and 2 starts in 2 s", "configureQueue", {
+      ...QUEUE,
+      changes: [{ name: "concurrency", value: 4 }, { name: "rateMax", value: 2 }, {
+        name: "rateWindowMs",
+        value: 2_000,
+      }],
+    });
+    for (let count = 0; count < 4; count++) claim();
   }),
 
   scenario("watch-resumes", {

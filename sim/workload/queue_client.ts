@@ -8,15 +8,18 @@
 import {
   ByteReader,
   type ClaimUpdate,
-  encodeQueueMessage,
   KEY_VALUE_PAIR,
-  MAX_PRIORITY,
   type Mutation,
-  MUTATION_DEFAULTS,
   type SettingChange,
   STORE_COMMANDS,
   type StoreCommands,
 } from "../../packraft/mod.ts";
+import {
+  createEnqueue,
+  DEDUPLICATION_ENDS,
+  encodePayload,
+  type EnqueueOptions,
+} from "../../src/calls/mod.ts";
 import { QueueKeys } from "../../src/encodings/mod.ts";
 import { CHECKED_QUEUE } from "../checkers/queue_checker.ts";
 import type { EventQueue, Random } from "../platform/mod.ts";
@@ -24,13 +27,18 @@ import type { SimClient } from "./client.ts";
 import { encodeOperation } from "./store_client.ts";
 
 const encoder = new TextEncoder();
-const QUEUE = { database: "", queue: encoder.encode(CHECKED_QUEUE) };
+export const QUEUE = { database: "", queue: encoder.encode(CHECKED_QUEUE) };
 const GROUPS = ["a", "b", "c"];
 const THINK_MS = 60;
 const ACTIONS: readonly ClaimUpdate["action"][] = [
   ...Array(6).fill("acknowledge"),
   ...["extend", "extend", "fail", "fail", "failPermanently", "postpone", "release", "releaseToFront"],
 ];
+
+/** An enqueue to the checked queue, of a job that is retried once. */
+export function createJob(options: EnqueueOptions): Mutation {
+  return createEnqueue("", CHECKED_QUEUE, encodePayload(0), { backoffScheduleMs: [200], ...options });
+}
 
 export class QueueClient {
   readonly #events: EventQueue;
@@ -73,29 +81,14 @@ export class QueueClient {
 
   #randomEnqueue(): Mutation {
     const random = this.#random;
-    const controls = {
-      group: encoder.encode(random.pick(["", ...GROUPS])),
-      rank: MAX_PRIORITY - random.pick([0, 0, 1, -1]),
-      deduplicationId: encoder.encode(random.pick(["", "", "x", "y"])),
-      until: random.pick(["started", "finished"] as const),
-      sequence: 0,
-    };
-    const isPlain = controls.group.length + controls.deduplicationId.length === 0 &&
-      controls.rank === MAX_PRIORITY;
-    const message = {
-      value: Uint8Array.of(0),
-      encoding: "bytes",
-      backoffScheduleMs: [200],
-      keysIfUndelivered: [],
-    } as const;
-    const value = encodeQueueMessage(message, isPlain ? undefined : controls);
-    return {
-      ...MUTATION_DEFAULTS,
-      kind: "enqueue",
-      key: QUEUE.queue,
-      value,
-      ttlMs: random.pick([0, 0, 0, 300]),
-    };
+    return createJob({
+      group: random.pick(["", ...GROUPS]) || undefined,
+      priority: random.pick([0, 0, 1, -1]),
+      deduplication: random.chance(0.5)
+        ? { id: random.pick(["x", "y"]), until: random.pick(DEDUPLICATION_ENDS) }
+        : undefined,
+      delayMs: random.pick([0, 0, 0, 300]),
+    });
   }
 
   #randomChanges(): SettingChange[] {
