@@ -49,7 +49,7 @@ export const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>
   "Locks and queues": {
     "lock, elect": "run a program while holding a distributed lock",
     "locks, lease": "list or watch lock holders; list and revoke leases",
-    "queue": "enqueue, inspect and retry jobs; pause and limit queues",
+    "queue": "enqueue, inspect, retry and pause jobs",
   },
   "Backup and recovery": {
     "backup, restore": "save a backup; start a new cluster from one",

@@ -175,7 +175,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
     call(status, `POST /v1/queues/a/b/${action}?db=d`, { json, headers: { "Idempotency-Key": key } });
   const job = { json: { n: 1 }, backoff_schedule_ms: [], keys_if_undelivered: [["dead"]] };
   const { id } = await post(200, "messages", job, "job");
-  assertEquals(await post(200, "messages", job, "job"), { id });
+  assertEquals(await post(200, "messages", job, "job"), { id, is_duplicate: false });
   await post(422, "messages", { json: 2 }, "job");
   for (const action of ["release", "postpone", "fail", "acknowledge"]) {
     const { receipt, ...message } =
