@@ -139,7 +139,8 @@ export class Subqueues {
     if (from === "claimed" && to === "claimed") return controls;
     const entries = this.#entries;
     const name = encodeSubqueueName(controls);
-    const old = entries.read(entries.keys.subqueue(name), SUBQUEUE) ?? EMPTY_SUBQUEUE;
+    const key = entries.keys.subqueue(name);
+    const old = entries.read(key, SUBQUEUE) ?? EMPTY_SUBQUEUE;
     const next: Mutable<Subqueue> = { ...old };
     if (from !== undefined) {
       entries.delete(entries.keys.member(name, from, controls.sequence, id));
@@ -154,7 +155,7 @@ export class Subqueues {
     const limit = this.#findLimit(controls);
     // A message that joins at the back leaves the turn as it is, unless it is the only one that is ready.
     if (!joins || old.ready === 0 || from === "ready") this.#updateTurn(name, next, limit, to === "claimed");
-    this.#save(name, old, limit, next, limit);
+    this.#save(key, old, limit, next, limit);
     return controls;
   }
 
@@ -242,7 +243,7 @@ export class Subqueues {
         const next = { ...old };
         const hasTurn = countStartable(old, limit) > 0;
         if (hasTurn !== old.turn > 0) this.#updateTurn(name, next, limit, false);
-        this.#save(name, old, oldLimit, next, limit);
+        this.#save(key, old, oldLimit, next, limit);
       }
       yield;
     }
@@ -272,7 +273,7 @@ export class Subqueues {
   }
 
   /** Writes a subqueue that has changed, updates the totals, and wakes consumers for what can now start. */
-  #save(name: Uint8Array, old: Subqueue, oldLimit: number, next: Subqueue, limit: number): void {
+  #save(key: Uint8Array, old: Subqueue, oldLimit: number, next: Subqueue, limit: number): void {
     const totals = this.#changedTotals;
     const [oldStartable, startable] = [countStartable(old, oldLimit), countStartable(next, limit)];
     const exists = countMembers(next) > 0;
@@ -282,7 +283,6 @@ export class Subqueues {
       0,
       totals.blockedGroups + Number(isBlocked(next, limit)) - Number(isBlocked(old, oldLimit)),
     );
-    const key = this.#entries.keys.subqueue(name);
     if (!exists) this.#entries.delete(key);
     else if (limit === oldLimit || next.turn !== old.turn) this.#entries.write(key, SUBQUEUE, next);
     // No other message of a subqueue starts while a suspect is next.
