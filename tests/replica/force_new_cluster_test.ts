@@ -22,7 +22,7 @@ Deno.test("a new cluster starts at this build's feature level, and so keeps old 
   );
   const disk = new SimDisk({ random: () => 0.5 });
   const inspection = { lastIndex: old.store.lastApplied, hardState: { currentTerm: 2 } };
-  const options = { clusterUid: "ab".repeat(16), generateId: () => new Uint8Array(16).fill(7) };
+  const options = { clusterUid: "ab".repeat(16), generateId: () => new Uint8Array(16).fill(7), nowMs: 0 };
   writeNewCluster(disk, "/data", { clusterId: "local", node: 1, inspection, store: old.store }, options);
 
   const store = new Store();
