@@ -170,10 +170,10 @@ groups:
 
       - alert: DraftyQueuePaused
         expr: max by (job, database, queue) (drafty_queue_paused and on (job, instance) drafty_role{role="leader"} == 1) == 1
-        for: 15m
+        for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "Queue {{ $labels.queue }} has been paused for more than 15 minutes."
+          summary: "Queue {{ $labels.queue }} has been paused for more than 5 minutes."
           action: "If the pause is no longer needed, run drafty queue resume."
 
       - alert: DraftyQueueFillingUp

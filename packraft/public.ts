@@ -119,14 +119,23 @@ export type {
   WriteBlock,
 } from "./messages/node_reports.ts";
 export {
+  MESSAGE_CONTROLS,
+  type MessageControls,
+  type SettingChange,
+  type StoredSettings,
+} from "./messages/queue_controls.ts";
+export {
   ACTIVITY_MINUTES,
   type ChangeMessages,
   type ClaimUpdate,
+  type ConfigureQueue,
   type Consume,
   DELIVERIES,
   type Deliveries,
   FAILURE_TOTALS,
   type FailureTotals,
+  type GroupListing,
+  type GroupQuery,
   MESSAGE_LISTING,
   MESSAGE_QUERY,
   type MessageId,
@@ -134,6 +143,7 @@ export {
   type MessageQuery,
   OUTCOME_COUNTS,
   type OutcomeCounts,
+  type PurgeGroup,
   QUEUE_ACTIVITY,
   QUEUE_DATABASE,
   QUEUE_MESSAGE,
