@@ -337,3 +337,18 @@ testOnProcesses(
     goldenFile(import.meta, expected)("controls", transcript);
   },
 );
+
+testOnProcesses("the queue guide's examples of groups, deduplication and limits work", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const orders = client.queue("orders");
+  for (
+    const heading of ["Groups: order and fairness", "Deduplication", "Deduplication", "Pause and limits"]
+  ) {
+    const [, example] = /```ts ignore\n([^]*?)```/.exec(GUIDE.split(`## ${heading}\n`)[1]!)!;
+    await new Function("orders", `return (async () => { ${example} })()`)(orders);
+  }
+  assertEquals(await Array.fromAsync(orders.list("ready"), ({ group }) => group), ["tenant-7", undefined]);
+  assertEquals((await orders.settings()).rateLimit, { max: 100, windowMs: 1_000 });
+});
