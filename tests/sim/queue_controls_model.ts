@@ -140,6 +140,13 @@ class ControlsRun {
   }
 }
 
+/** A new cluster accepts the controls only once every member has been reachable, which a fault can delay. */
+async function waitForLevel({ client, platform }: Application): Promise<void> {
+  while (!await client.queue(CHECKED_QUEUE).resume().then(() => true, () => false)) {
+    await pause(platform, 200);
+  }
+}
+
 /** Throws if the model is violated. Resolves to how often the rarer cases happened. */
 export async function runControlsModel(seed: number, faults: Faults, mutant?: Mutant) {
   const world = createQueueWorld(seed, faults, mutant);
@@ -147,9 +154,8 @@ export async function runControlsModel(seed: number, faults: Faults, mutant?: Mu
   for (let i = 0; i < 3; i++) run.startWorker();
   for (let atMs = 3_000; atMs < FAULTS_MS; atMs += 2_700) world.queue.at(atMs, () => run.disturbWorker());
   const producer = run.createApplication();
-  const work = Promise.all([run.produce(producer), run.operate(producer)]).then(() =>
-    run.checkOutcomes(producer)
-  );
+  const work = waitForLevel(producer).then(() => Promise.all([run.produce(producer), run.operate(producer)]))
+    .then(() => run.checkOutcomes(producer));
   await finishRun(run, producer, work, `seed ${seed}, faults: ${faults}`);
   return world.checker.queue.counts;
 }
