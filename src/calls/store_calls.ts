@@ -103,6 +103,13 @@ export interface WatchResponse {
  */
 const COMMAND_MARKER = 0;
 
+/** What the queries that 0.1.0 lacks are for. */
+const NEW_QUERIES = {
+  readMany: `reading more than ${MAX_RANGES} keys at once`,
+  queueSettings: "reading a queue's settings",
+  queueGroups: "listing a queue's groups",
+  groupMessages: "listing a group's jobs",
+} as const;
 /** The size of the largest query that a node of 0.1.0 accepts. */
 const OLD_MAX_QUERY_BYTES = 64 * 1024;
 
@@ -195,38 +202,52 @@ export abstract class StoreCalls {
           `${MAX_READ_KEY_BYTES} B; read them in several calls, or list a prefix`,
       );
     }
-    // A plain read is quicker for a few keys, because the node serves it in one step.
-    const { results, appliedIndex } = keys.length + ranges.length <= MAX_RANGES
-      ? await this.query(
-        "read",
-        { database, ranges: [...keys.map(keyBounds), ...ranges].map(toWholeRange) },
-        options,
-      )
-      : await this.#queryMany(read, options);
-    const entries = results.flatMap((result) => decodeResult(READ_RESULT, result).entries);
-    return { version: appliedIndex, entries };
+    let result: QueryResult;
+    if (keys.length + ranges.length <= MAX_RANGES) {
+      // A plain read is quicker for a few keys, because the node serves it in one step.
+      const bounds = [...keys.map(keyBounds), ...ranges];
+      result = await this.query("read", { database, ranges: bounds.map(toWholeRange) }, options);
+    } else {
+      // An older node would close the connection on a large query, instead of rejecting it.
+      const isLarge = encodeQuery("readMany", read).length > OLD_MAX_QUERY_BYTES;
+      if (isLarge) await this.#requireNewQueries("readMany", database, options);
+      result = await this.queryNew("readMany", read, options);
+    }
+    const entries = result.results.flatMap((page) => decodeResult(READ_RESULT, page).entries);
+    return { version: result.appliedIndex, entries };
   }
 
-  /** Sends the `readMany` query, and says what to do if the node is too old for it. */
-  async #queryMany(read: ReadMany, options: ReadOptions | undefined): Promise<QueryResult> {
-    const requireSupport = () =>
-      this.query("readMany", { ...read, keys: [], ranges: [] }, { ...options, onAge: undefined }).catch(
-        async (error) => {
-          if (!mayBeUnknownQuery(error)) throw error;
-          // This fails too if the token may not read at all.
-          await this.query("read", { database: read.database, ranges: [] }, { ...options, onAge: undefined });
-          throw new FailedPreconditionError(
-            `reading more than ${MAX_RANGES} keys at once needs drafty 0.2.0; upgrade the nodes first`,
-            "levelTooLow",
-          );
-        },
-      );
-    // An older node would close the connection on a large query, instead of rejecting it.
-    if (encodeQuery("readMany", read).length > OLD_MAX_QUERY_BYTES) await requireSupport();
-    return await this.query("readMany", read, options).catch(async (error) => {
-      if (mayBeUnknownQuery(error)) await requireSupport();
+  /** Like `query`, for one that 0.1.0 lacks. Says what to do if the node is too old for it. */
+  async queryNew<Name extends keyof typeof NEW_QUERIES>(
+    name: Name,
+    fields: StoreQueries[Name],
+    options?: ReadOptions,
+  ): Promise<QueryResult> {
+    try {
+      return await this.query(name, fields, options);
+    } catch (error) {
+      if (mayBeUnknownQuery(error)) await this.#requireNewQueries(name, fields.database, options);
       throw error;
-    });
+    }
+  }
+
+  /** Throws if the node rejects an empty query of 0.2.0, although it serves one of 0.1.0. */
+  async #requireNewQueries(
+    name: keyof typeof NEW_QUERIES,
+    database: string,
+    options: ReadOptions | undefined,
+  ): Promise<void> {
+    const probeOptions = { ...options, onAge: undefined };
+    try {
+      await this.query("readMany", { database, keys: [], ranges: [] }, probeOptions);
+    } catch (error) {
+      if (!mayBeUnknownQuery(error)) throw error;
+      await this.query("read", { database, ranges: [] }, probeOptions);
+      throw new FailedPreconditionError(
+        `${NEW_QUERIES[name]} needs drafty 0.2.0; upgrade the nodes first`,
+        "levelTooLow",
+      );
+    }
   }
 
   /**

@@ -195,7 +195,7 @@ Deno.test({
     const directory = await Deno.makeTempDir();
     try {
       const path = `${directory}/trace.txt`;
-      const files = { save: Deno.writeFileSync };
+      const files = { save: (path: string, bytes: Uint8Array) => Deno.writeFileSync(path, bytes) };
       assertEquals((await capture(main, files, ["--seed", "5", "--trace", path])).exitCode, 0);
       const lines = (await Deno.readTextFile(path)).trimEnd().split("\n");
       assert(lines.length > 500);

@@ -10,7 +10,12 @@ import type { Client } from "../../../src/client/public.ts";
 import { NodeCluster } from "../../support/processes/cluster.ts";
 import { eventually } from "../../support/waiting.ts";
 import { type Build, buildBoth } from "./builds.ts";
-import { assertAvailable, assertQueriesRefused, assertRefused } from "./new_features.ts";
+import {
+  assertAvailable,
+  assertOldClientsObeyGroups,
+  assertQueriesRefused,
+  assertRefused,
+} from "./new_features.ts";
 import { saveFiles, verifySavedFiles } from "./saved_files.ts";
 import { storeWaitingJobs, verifyWaitingJobs } from "./waiting_jobs.ts";
 import { TIMEOUT_MS, Workload } from "./workload.ts";
@@ -88,6 +93,7 @@ export async function runUpgrade({ stepMs, log }: UpgradeOptions): Promise<void>
         async () => (await nodes.run(current, "status")).includes(`requires drafty ${current.version}`),
       );
       await assertAvailable(client, rpc);
+      await assertOldClientsObeyGroups(client, oldClient, (...args) => nodes.run(old, ...args));
     });
     await step(`${old.version} refuses the directory of node 3`, async () => {
       const node = cluster.node(3);

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { DescendantMarker } from "./descendant_marker.ts";
+import { DescendantMarker } from "../../../platform/mod.ts";
 import { SHELL, WALK_SCRIPT } from "./process_tree.ts";
 
 /**

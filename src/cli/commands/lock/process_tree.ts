@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { DescendantMarker } from "./descendant_marker.ts";
+import type { DescendantMarker } from "../../../platform/mod.ts";
 
 export const SHELL = "/bin/sh";
 
