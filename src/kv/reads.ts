@@ -259,15 +259,19 @@ type ScannedEntry = EntryView & { readonly revisions?: Uint8Array };
  * @param metadata has the same keys in the same order, except for those that are older than the history
  */
 function* joinRevisions(scan: Iterable<EntryView>, metadata: Iterator<EntryView>): Generator<ScannedEntry> {
+  // A copy, because a write may happen while the scan is paused.
+  const next = new ByteWriter();
   const copyNext = () => {
     const { done, value } = metadata.next();
-    return done ? undefined : splitEntry(value.bytes.slice());
+    next.reset();
+    if (!done) next.raw(value.bytes);
+    return done ? undefined : splitEntry(next.view());
   };
-  let next = copyNext();
-  for (const entry of scan) {
-    const own = next && compareBytes(next.key, entryKey(entry.bytes)) === 0 ? next.value : undefined;
-    yield { ...entry, revisions: own ?? INITIAL_METADATA };
-    if (own !== undefined) next = copyNext();
+  let own = copyNext();
+  for (const { bytes, version, encoding, expiry } of scan) {
+    const revisions = own && compareBytes(own.key, entryKey(bytes)) === 0 ? own.value : undefined;
+    yield { bytes, version, encoding, expiry, revisions: revisions ?? INITIAL_METADATA };
+    if (revisions !== undefined) own = copyNext();
   }
 }
 

@@ -163,7 +163,7 @@ export class EventCache<Event extends { readonly length: number }> {
       this.#sizeBytes = 0;
       this.#clearedMs = nowMs;
     }
-    this.#sizeBytes += CACHE_ENTRY_BYTES + `${id}`.length + event.length;
+    this.#sizeBytes += CACHE_ENTRY_BYTES + (typeof id === "string" ? id.length : 0) + event.length;
     this.#events.set(id, event);
     return event;
   }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { ByteArena } from "../../../packraft/mod.ts";
 import { isRejection, type RevisionEvent } from "../../calls/mod.ts";
 import { type WatchMessage, WatchSession } from "../../service/mod.ts";
 import * as pb from "./etcd_pb.ts";
@@ -13,6 +14,11 @@ import type { Outgoing } from "./stream.ts";
 import { StreamedItems } from "./streaming.ts";
 
 const EVENTS = pb.WatchResponseSchema.field.events;
+/**
+ * Holds small events, which are cached. Left in the encoder's buffers, each could keep other responses alive,
+ * and a buffer of its own would cost more than its encoding.
+ */
+const EVENT_ARENA = new ByteArena(4 * 1024);
 
 export const WATCH = defineMethod({
   name: "Watch/Watch",
@@ -81,9 +87,7 @@ function toEvent({ kind, kv, prevKv }: RevisionEvent): Init {
 
 function encodeEvent(protocol: Protocol, event: RevisionEvent): Encoded {
   const { bytes } = protocol.encodeItems(EVENTS, [toEvent(event)]);
-  // If the bytes are a view of a larger shared buffer, copy them. The cached event would keep that buffer
-  // alive.
-  return new Encoded(bytes.length < bytes.buffer.byteLength ? bytes.slice() : bytes);
+  return new Encoded(bytes.length < bytes.buffer.byteLength ? EVENT_ARENA.copy(bytes) : bytes);
 }
 
 function toResponses(protocol: Protocol, message: WatchMessage<Encoded>, header: Encoded): Outgoing {

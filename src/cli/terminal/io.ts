@@ -174,7 +174,7 @@ function outputError(error: unknown): Error {
 }
 
 async function writeOut(bytes: Uint8Array): Promise<void> {
-  const chunks = outputChunks(bytes, atomicWriteBytes());
+  const chunks = outputChunks(bytes, atomicWriteBytes(bytes.length));
   for (let chunk = chunks.next(); !chunk.done;) {
     chunk = chunks.next(await tryToWrite(Deno.stdout, chunk.value));
   }
@@ -191,7 +191,7 @@ async function tryToWrite(stream: typeof Deno.stderr, bytes: Uint8Array): Promis
 }
 
 function writeOutSync(bytes: Uint8Array): void {
-  const chunks = outputChunks(bytes, atomicWriteBytes());
+  const chunks = outputChunks(bytes, atomicWriteBytes(bytes.length));
   for (let chunk = chunks.next(); !chunk.done;) {
     try {
       chunk = chunks.next(Deno.stdout.writeSync(chunk.value));

@@ -17,18 +17,26 @@
  *
  * @module
  */
+import { IS_WINDOWS } from "../../platform/operating_system.ts";
 
 const NEWLINE = 0x0a;
 const LINE_BUFFER_BYTES = 1024;
 /** An empty write flushes the buffer. */
 const FLUSH = new Uint8Array(0);
 
+/** For less output than this, finding out what standard output is costs more than the small writes. */
+const BULK_BYTES = 32 * 1024;
+
 /**
- * The largest write to standard output that is atomic: PIPE_BUF, or one byte for a terminal, which makes no
- * atomicity guarantee.
+ * The largest write to standard output that is safe to retry: PIPE_BUF, or one byte for a terminal, which makes
+ * no atomicity guarantee. A file takes `totalBytes` at once, because it never fails with EAGAIN.
  */
-export function atomicWriteBytes(): number {
+export function atomicWriteBytes(totalBytes: number): number {
   if (Deno.stdout.isTerminal()) return 1;
+  if (totalBytes >= BULK_BYTES && !IS_WINDOWS) {
+    const info = process.getBuiltinModule("node:fs").fstatSync(1);
+    if (!info.isFIFO() && !info.isSocket()) return totalBytes;
+  }
   return Deno.build.os === "linux" ? 4096 : 512;
 }
 

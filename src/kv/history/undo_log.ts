@@ -96,6 +96,7 @@ export class UndoLog {
   constructor(host: UndoLogHost, start: number) {
     this.#host = host;
     this.store = host.createStore();
+    this.store.hasIndex = false;
     this.tombstones = host.createStore();
     this.start = start;
   }
@@ -163,7 +164,7 @@ export class UndoLog {
       if (key !== undefined) putEntry(retained.tombstones, key, NO_BYTES, start);
     } else this.#retained = undefined;
     if (key !== undefined) this.tombstones.delete(key, now);
-    this.store.delete(encodePosition(start), now);
+    this.store.deleteRecord(this.#word(start, RECORD), now);
     this.#oldest = undefined;
     this.start++;
     this.#dropChunksFrom(readableStart);

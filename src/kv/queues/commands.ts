@@ -28,7 +28,7 @@ export function expireQueueKey(state: State, entries: EntryStore, expiry: KeyExp
   const keys = QueueKeys.parse(key.slice());
   if (new QueueTransitions(state, entries, keys).expire(key)) return;
   const wakeAttempts = keys.isIn("wake", key) ? value[0] : undefined;
-  entries.deleteExpired(expiry, state.now);
+  entries.deleteRecord(expiry.record, state.now);
   if (wakeAttempts !== undefined) new StoredQueue(entries, keys, state.now).wakeups.wakeOne(wakeAttempts);
 }
 

@@ -108,9 +108,14 @@ export class WatchSession<Event extends { readonly length: number }> {
       includePrevious: request.prevKv === true,
     };
     this.store.authorize("watch", { database: ETCD_DATABASE, keys: [], ranges: [spec], afterVersion: 0 });
-    // A watch with a start revision can start from stale state; one without must first learn the current
-    // revision. As in etcd, both work without a quorum (`orLocal` falls back to this node's state).
-    const options = { stale: Boolean(request.startRevision), orLocal: true };
+    // As in etcd, a watch starts from this node's state, which a stale read brings up to the writes that the
+    // node has acknowledged. That does not cover an earlier process's, so a node that has not caught up since
+    // it started, or lags far behind, first learns the current revision. Without a quorum it cannot (`orLocal`).
+    const { ageMs, isOutOfSync } = reader.backend.view;
+    const options = {
+      stale: Boolean(request.startRevision) || (ageMs !== undefined && !isOutOfSync),
+      orLocal: true,
+    };
     await reader.read(options, () => this.#isClosed ? undefined : this.#add(request, spec));
   }
 

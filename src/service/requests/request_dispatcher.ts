@@ -24,7 +24,14 @@ export interface ServiceBackend {
   /** The node's Raft state as of the replica's last flush. */
   readonly view: Pick<
     RaftView,
-    "role" | "leader" | "currentTerm" | "hasLostLeader" | "isCutOff" | "isStateComplete"
+    | "role"
+    | "leader"
+    | "currentTerm"
+    | "hasLostLeader"
+    | "isCutOff"
+    | "isStateComplete"
+    | "ageMs"
+    | "isOutOfSync"
   >;
   /**
    * Whether this node rejects reads and watches, so that clients use another node. See `Replica.cannotServe`.
