@@ -85,7 +85,7 @@ function parseSettings(flags: Record<string, unknown>, folder: string): Settings
 /** Builds the Go load generators. Resolves to etcd's version. */
 async function prepareEtcd({ programs, folder }: Settings): Promise<string | undefined> {
   const version = /etcd Version: (\S+)/.exec(await run(programs.etcd, ["--version"]))?.[1];
-  for (const name of ["etcd", "kubernetes"]) {
+  for (const name of ["etcd", "kubernetes", "width"]) {
     const output = `${folder}/${name}-load`;
     if (existsSync(output)) continue;
     await run("go", ["build", "-o", output, `${ROOT}bench/${name}/main.go`], GO_ENVIRONMENT);

@@ -24,6 +24,7 @@ import {
 
 export class DraftyCluster extends NodeCluster implements Cluster {
   readonly #keys: number;
+  #nextId = this.nodes.length + 1;
   readonly #writer = createClient({ servers: this.servers, timeoutMs: TIMEOUT_MS });
 
   constructor({ programs, keys }: Settings, options: NodeClusterOptions = {}) {
@@ -59,6 +60,21 @@ export class DraftyCluster extends NodeCluster implements Cluster {
     return await timeMs(async () => {
       for (let key = 0; key < FIRST_PUTS; key++) await client.put(benchKey(key), VALUE);
     });
+  }
+
+  /** Adds a member, and returns how long it takes from its start until it has caught up. Then removes it. */
+  async timeJoinMs(): Promise<number> {
+    const { server } = await this.findLeader();
+    const id = this.#nextId++;
+    const node = this.addNode(this.freshAddress(id), ["--join", `${server.host}:${server.port}`]);
+    node.executable = this.node(1).executable;
+    using operator = this.client({ servers: [server] });
+    await operator.register(id, node.address);
+    const joinMs = await timeMs(() => node.start().then(() => this.waitUntilFollows(id, TIMEOUT_MS)));
+    await node.kill();
+    this.removeNode(id);
+    await operator.deregister(id);
+    return joinMs;
   }
 
   async load(load: Load): Promise<Statistics> {

@@ -72,6 +72,10 @@ export type Sample =
   | { readonly metric: Metric; readonly side: string; readonly value: number }
   | { readonly error: string };
 
+export function report(sample: Sample): void {
+  console.log(JSON.stringify(sample));
+}
+
 /** Measures each side in turn. Odd rounds reverse the order, to cancel out drift in the host's speed. */
 export async function compare<Side, Field extends string>(
   round: number,
@@ -79,7 +83,6 @@ export async function compare<Side, Field extends string>(
   metrics: Readonly<Record<Field, Metric>>,
   measure: (side: Side) => Promise<Partial<Record<NoInfer<Field>, number>>>,
 ): Promise<void> {
-  const report = (sample: Sample) => console.log(JSON.stringify(sample));
   const order = round % 2 === 0 ? Object.entries(sides) : Object.entries(sides).reverse();
   for (const [side, system] of order) {
     try {

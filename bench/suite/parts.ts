@@ -32,6 +32,7 @@ import {
   VALUE,
 } from "./measurement.ts";
 import { measureQueues } from "./queues.ts";
+import { measureWidth } from "./width.ts";
 import { measureZones } from "./zones.ts";
 
 interface Part {
@@ -73,6 +74,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "deno-kv": { title: "Deno KV", measure: measureDenoKv },
   "deno-kv-queues": { title: "Deno KV queues", measure: measureDenoKvQueues },
   "queues": { title: "Queues compared with BullMQ and GroupMQ", measure: measureQueues, isLong: true },
+  "width": {
+    title: "Every operation and interface",
+    measure: measureWidth,
+    needsEtcd: true,
+    optIn: true,
+    isLong: true,
+  },
   "large": { title: "Large data sets", measure: measureLarge, optIn: true, isLong: true },
 };
 

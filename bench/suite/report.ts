@@ -17,6 +17,7 @@ import {
   type Results,
   type Row,
 } from "./results.ts";
+import { summarizeWidth, tabulateWidth } from "./width_report.ts";
 
 const CHART_PATH = "docs/images/benchmarks.svg";
 const DOCUMENTS = ["README.md", "docs/concepts/performance.md", "docs/guides/etcd.md"];
@@ -100,6 +101,9 @@ function formatBlock(results: Results, name: string, path: string): string {
   if (part === undefined) return "Not measured yet.";
   if (name === "chart") {
     return `![drafty compared with etcd](${relative(`/${dirname(path)}`, `/${CHART_PATH}`)})`;
+  }
+  if (name === "width") {
+    return formatPart(part, false, `${formatTable(...tabulateWidth(part))}\n\n${summarizeWidth(part)}`);
   }
   return name === "summary" ? formatSummary(results) : formatPart(part, false);
 }
@@ -193,9 +197,13 @@ function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head:
   ];
 }
 
-function formatPart(part: PartResult, isFull: boolean): string {
+function formatPart(
+  part: PartResult,
+  isFull: boolean,
+  table = formatTable(...tabulate(part, isFull ? "full" : "guide")),
+): string {
   return [
-    formatTable(...tabulate(part, isFull ? "full" : "guide")),
+    table,
     `Measured on ${part.date} at commit \`${part.commit}\`. ${part.host}. ` +
     (isFull ? `${part.method}. ` : "") + (part.artifact ? `Build: ${part.artifact}. ` : "") +
     formatFileSystems([part]),

@@ -145,6 +145,30 @@ Deno.test("an event is encoded once for 100 watches, and their progress request 
   assertEquals([counts, node.watchCount], [{ encoded: 1, barriers: 1 }, 0]);
 });
 
+Deno.test("a watch starts from the node's own state, unless that may lack its acknowledged writes", async () => {
+  const { node, store, put } = createNode();
+  const sink = {
+    encode: () => [],
+    measure: () => 1,
+    wake() {},
+    tryCharge: () => true,
+    shouldFlush: () => false,
+  };
+  const session = new WatchSession(store, { ...sink, cache: new EventCache(() => 0) });
+  node.onBarrier = (confirm) => (put("k"), confirm()); // as when the node replays its log meanwhile
+  const create = async (view: Partial<typeof node.view>) => {
+    Object.assign(node.view, view);
+    const before = store.machine.etcdRevision;
+    void session.create({ key: bytes("other") });
+    await setImmediate();
+    return (session.take() as { revision: number }).revision - before;
+  };
+  assertEquals(await create({}), 0);
+  assertEquals(await create({ ageMs: undefined }), 1, "it has not caught up since it started");
+  assertEquals(await create({ ageMs: 60_000, isOutOfSync: true }), 1);
+  session.close();
+});
+
 Deno.test("a read that was waiting when its token was revoked returns nothing", async () => {
   const { node, store, track, pass, put } = createNode();
   node.onBarrier = (confirm) => (store.close(), put("k", "secret"), confirm());

@@ -28,8 +28,8 @@ const FLUSH = new Uint8Array(0);
 const BULK_BYTES = 32 * 1024;
 
 /**
- * The largest write to standard output that is safe to retry: PIPE_BUF, or one byte for a terminal, which makes
- * no atomicity guarantee. A file takes `totalBytes` at once, because it never fails with EAGAIN.
+ * The largest write to standard output that is safe to retry: PIPE_BUF, or one byte for a terminal, which
+ * makes no atomicity guarantee. A file takes `totalBytes` at once, because it never fails with EAGAIN.
  */
 export function atomicWriteBytes(totalBytes: number): number {
   if (Deno.stdout.isTerminal()) return 1;

@@ -1,0 +1,46 @@
+/**
+ * Condenses the `width` part's rows, which are named "operation; interface; size", into one table.
+ *
+ * @module
+ */
+import { computeRatio, formatValue, median, type PartResult, type Row } from "./results.ts";
+
+/** The side that has the time of drafty's fastest interface for a bulk operation. */
+export const FASTEST = "fastest interface";
+
+/** A row per operation and a column per interface, at the larger size. */
+export function tabulateWidth({ rows }: PartResult): [head: string[], rows: string[][]] {
+  const main = rows.filter(({ detail }) => !detail);
+  const listNames = (at: number) => [...new Set(main.map(({ name }) => name.split("; ")[at]!))];
+  const [operations, interfaces] = [listNames(0), listNames(1)];
+  const formatCell = (row: Row | undefined) => {
+    if (row === undefined) return "–";
+    const ratio = computeRatio(row, row.runs.etcd ? "etcd" : FASTEST).toPrecision(2);
+    return `${formatValue(median(row, "drafty"), "")} (${Number(ratio)}${row.runs.etcd ? "×" : "×†"})`;
+  };
+  return [
+    ["Milliseconds (× etcd's)", ...interfaces],
+    operations.map((operation) => [
+      operation,
+      ...interfaces.map((each) =>
+        formatCell(main.find(({ name }) => name.startsWith(`${operation}; ${each};`)))
+      ),
+    ]),
+  ];
+}
+
+export function summarizeWidth({ rows }: PartResult): string {
+  const describe = (isSmall: boolean) => {
+    const ratios = rows.filter(({ detail = false, runs }) => detail === isSmall && runs.etcd)
+      .map((row) => computeRatio(row, "etcd"));
+    const mean = Math.exp(ratios.reduce((sum, ratio) => sum + Math.log(ratio), 0) / ratios.length);
+    return `${mean.toFixed(2)}, and ${
+      ratios.filter((ratio) => ratio > 2).length
+    } of ${ratios.length} are above 2`;
+  };
+  return `The geometric mean of the ratios to etcd is ${describe(false)}. ` +
+    `At a tenth of the size it is ${
+      describe(true)
+    }. † etcd lacks the operation, so the ratio is to drafty's ` +
+    "fastest interface for it or, for a revert or an import, for the load.";
+}
