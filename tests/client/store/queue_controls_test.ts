@@ -172,6 +172,41 @@ virtualTest("a group can be listed in pages and purged, and then leaves nothing"
   assertEquals(await listKeyKinds(client), []);
 });
 
+virtualTest("purging a queue starts no job of a blocked group", async (client, _, store) => {
+  const queue = client.queue<number>();
+  const batch = client.atomic();
+  for (let number = 0; number < 600; number++) {
+    batch.enqueue(queue, number, { group: "a", backoffScheduleMs: [] });
+  }
+  await batch.commit();
+  const seen: number[] = [];
+  void queue.listen((number) => (seen.push(number), Promise.reject(new Error("no"))), QUIET);
+  await store.pass(200);
+  assertEquals([await queue.purge(), seen], [600, [0]]);
+  await client.close();
+});
+
+virtualTest(
+  "the jobs of one claim start by priority, and a group's in its order",
+  async (client, _, store) => {
+    const queue = client.queue();
+    await queue.configure({ groupConcurrency: 5 });
+    await enqueueAll(queue, {
+      low: { priority: -1 },
+      plain: {},
+      second: { group: "a", priority: 5, delayMs: 100 },
+      first: { group: "a", priority: 1 },
+      urgent: { priority: 10 },
+    });
+    await store.pass(200);
+    const seen: unknown[] = [];
+    void queue.listen((message) => void seen.push(message));
+    await store.pass(200);
+    assertEquals(seen.join(" "), "urgent first second plain low");
+    await client.close();
+  },
+);
+
 for (const until of ["started", "finished"] as const) {
   virtualTest(`a job holds its deduplication id until it has ${until}`, async (client, host) => {
     const enqueue = (queue = "default") =>

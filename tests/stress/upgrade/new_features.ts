@@ -27,7 +27,8 @@ const COMMANDS: Readonly<Record<string, (client: Client, rpc: RpcClient) => Prom
 
 export async function assertRefused(client: Client, rpc: RpcClient): Promise<void> {
   for (const [name, use] of Object.entries(COMMANDS)) {
-    await assertRejects(() => use(client, rpc), ClientError, "upgrade", name);
+    const { reason } = await assertRejects(() => use(client, rpc), ClientError, "upgrade", name);
+    if (name !== "revoking a token") assertEquals(reason, "levelTooLow", name);
   }
 }
 

@@ -26,6 +26,12 @@ import { type Claim, hasNoRetries } from "./job.ts";
  */
 const COMMAND_TIMEOUT_MS = 600_000;
 export const RENEWALS_PER_TTL = 3;
+/** The outcomes that the cluster rejects once their message has been claimed again. */
+const NEEDS_CURRENT_CLAIM: ReadonlySet<ClaimUpdate["action"]> = new Set([
+  "fail",
+  "failPermanently",
+  "postpone",
+]);
 
 interface Update<T> extends ClaimUpdate {
   claim: number;
@@ -98,25 +104,31 @@ export class Claims<T> {
   /**
    * Sends a command. None may be in flight. Without `wanted`, it claims nothing, and leaves the idle list
    * alone.
+   *
+   * @param keepsOutcomes whether to renew the claims of failed jobs, instead of sending their outcomes
    */
-  send(wanted?: Partial<Consume>): Promise<QueueCommandResult> {
-    const sending = this.#send(wanted);
+  send(wanted?: Partial<Consume>, keepsOutcomes = false): Promise<QueueCommandResult> {
+    const sending = this.#send(wanted, keepsOutcomes);
     const onEnd = () => this.inFlight = undefined;
     this.inFlight = sending.then(onEnd, onEnd);
     return sending;
   }
 
-  async #send(wanted?: Partial<Consume>): Promise<QueueCommandResult> {
+  async #send(wanted: Partial<Consume> | undefined, keepsOutcomes: boolean): Promise<QueueCommandResult> {
     const { queue, ttlMs, finished } = this.#context;
     const renewAtMs = this.#nowMs + ttlMs / RENEWALS_PER_TTL;
     const renews = this.held.size === 0 || this.isRenewalDue;
     const outcomeCount = this.#outcomes.length;
     const renewals = renews ? Array.from(this.held, (claim) => createUpdate(claim, "extend")) : [];
-    const { updates, deferred } = deferRepeatedMessages([...this.#outcomes, ...renewals]);
+    const kept = keepsOutcomes ? this.#outcomes.filter(({ action }) => NEEDS_CURRENT_CLAIM.has(action)) : [];
+    const outcomes = this.#outcomes.map((each) =>
+      kept.includes(each) ? createUpdate(each.source!, "extend") : each
+    );
+    const { updates, deferred } = deferRepeatedMessages([...outcomes, ...renewals]);
     // Urgent, or claims could lapse while the command waits behind this client's bulk writes.
     const options = { urgent: true, timeoutMs: COMMAND_TIMEOUT_MS, signal: finished };
     const result = await this.#track(queue.consume({ ...wanted, updates, ttlMs }, options));
-    this.#outcomes.splice(0, outcomeCount, ...deferred);
+    this.#outcomes.splice(0, outcomeCount, ...kept, ...deferred);
     if (renews) this.#renewAtMs = renewAtMs;
     for (const [position, update] of updates.entries()) {
       if (result.lost.includes(position)) this.#onLost(update);
@@ -145,7 +157,9 @@ export class Claims<T> {
       );
       if (this.inFlight !== undefined) await this.inFlight;
       else if (this.isRenewalDue && this.#hasAny() && !finished.aborted) {
-        await this.send().catch(onRenewalError);
+        // The messages that are being read may include a failed job's, whose outcome then needs the new
+        // claim.
+        await this.send(undefined, this.#unread !== undefined).catch(onRenewalError);
       }
     }
     this.#isRenewing = false;
