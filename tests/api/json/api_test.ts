@@ -139,6 +139,9 @@ testOnLoopback("cursors visit each key and folder once, in both directions", asy
     "prefix=shop/": ["shop/1", "shop/x/1"],
     "prefix=shop/&delimiter=/": ["shop/1", "shop/x/"],
     "search=99": ["a/199", "a/99"],
+    "db=d&search=2": [["a", 2, true]],
+    "db=d&search=a/1": [["a", 1]],
+    "db=d&search=%22a%22,1": [["a", 1]],
     "start=b&end=a": [],
     "db=d&delimiter=/": [["a"], ["a"], ["a\0"]],
     "db=d&delimiter=/&prefix=a/": [["a", 1], ["a", 2]],
@@ -178,6 +181,15 @@ testOnLoopback("every kind of value can be copied through a raw body and through
   }
 });
 
+testOnLoopback("a put sets a deadline or keeps it, and with_v8 returns the stored bytes", async () => {
+  await using cluster = await ApiCluster.start();
+  const deadline = "2099-01-01T00:00:00.000Z";
+  await cluster.json(`PUT /v1/kv/a?db=d&expires_at=${deadline}`, { body: "old" });
+  await cluster.json("PUT /v1/kv/a?db=d&keep_expiry=true", { body: "new" });
+  const { json, v8, expires_at } = await cluster.json("GET /v1/kv/a?db=d&format=entry&with_v8=true");
+  assertEquals([json, v8, expires_at], ["new", encodeV8("new").toHex(), deadline]);
+});
+
 testOnLoopback("malformed requests are rejected and write nothing", async () => {
   await using cluster = await ApiCluster.start();
   const nested = "[".repeat(100_000) + "]".repeat(100_000);
@@ -186,6 +198,9 @@ testOnLoopback("malformed requests are rejected and write nothing", async () => 
     ["PUT /v1/kv/%f"],
     [`PUT /v1/kv/${"a".repeat(3_000)}`],
     ["PUT /v1/kv/a?ttl=0s"],
+    ["PUT /v1/kv/a?ttl=1s&keep_expiry"],
+    ["PUT /v1/kv/a?ttl=1s&expires_at=2099-01-01T00:00:00Z"],
+    ["PUT /v1/kv/a?expires_at=tomorrow"],
     ["PUT /v1/kv/a?db=a&db=b"],
     ["PUT /v1/kv/[null]?db=d"],
     ["PUT /v1/kv/77?db=d&key_encoding=hex"],
