@@ -24,7 +24,7 @@ function doubleVote(c: LessonContext, hasBug: boolean): void {
   c.advance(1.6 * DELAY_MS);
   c.explain(
     hasBug
-      ? "Node 2 voted for node 3 as well. Term 1 has two leaders, and each is writing its own entries at the same positions in the log."
+      ? "Node 2 voted for node 3 as well. Term 1 has two leaders, which could put different writes at the same position in the log."
       : "Node 2 rejected node 3, because it had already voted. Term 1 has one leader.",
     () => c.role(1) === "leader" && c.role(3) === (hasBug ? "leader" : "candidate") && c.term(3) === 1,
   );
@@ -133,6 +133,7 @@ function staleRead(c: LessonContext, hasBug: boolean): void {
 export const BUGS: readonly Lesson[] = [
   {
     name: "votes-twice",
+    harm: "election-safety",
     title: "Double vote",
     section: "§5.2",
     rule: "A node votes for at most one candidate per term.",
@@ -142,6 +143,7 @@ export const BUGS: readonly Lesson[] = [
   },
   {
     name: "commits-on-one",
+    harm: "linearizability",
     title: "Minority commit",
     section: "§5.3",
     rule: "An entry is committed only once a majority has stored it.",
@@ -150,6 +152,7 @@ export const BUGS: readonly Lesson[] = [
   },
   {
     name: "no-consistency-check",
+    harm: "state-machine-safety",
     title: "Unchecked append",
     section: "§5.3",
     rule: "A follower accepts entries only if its entry just before them matches the leader's log.",
@@ -158,6 +161,7 @@ export const BUGS: readonly Lesson[] = [
   },
   {
     name: "vote-ignores-log",
+    harm: "linearizability",
     title: "Stale candidate",
     section: "§5.4.1",
     rule: "A node votes only for a candidate whose log is at least as up to date as its own.",
@@ -167,11 +171,13 @@ export const BUGS: readonly Lesson[] = [
   {
     ...FIGURE_8,
     name: "commits-old-terms",
+    harm: "state-machine-safety",
     title: "Old-term commit",
     rule: "A leader commits by counting copies only for entries of its current term.",
   },
   {
     name: "reads-without-quorum",
+    harm: "linearizability",
     title: "Stale read",
     section: "§8",
     rule: "A leader confirms its leadership with a majority before it serves a read.",

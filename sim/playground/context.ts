@@ -18,6 +18,8 @@ export const SLOW_SYNC_MS = 200;
 
 export interface Lesson extends LessonInfo {
   readonly nodes: number;
+  /** The names of the rules and methods that a lesson of the tour is about. See `source.ts`. */
+  readonly code?: readonly string[];
   readonly settings?: Partial<Settings>;
   /**
    * The lesson's script. Playback starts at its first caption, where the lesson's bug is switched on if

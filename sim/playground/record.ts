@@ -20,8 +20,8 @@ import { findScenario, SCENARIOS } from "../scenarios/mod.ts";
 import { BUGS } from "./bugs.ts";
 import { DELAY_MS, favour, type Lesson, LessonContext } from "./context.ts";
 import { Recorder } from "./recorder.ts";
-import type { LessonInfo, Recording } from "./recording.ts";
-import { findRuleSource } from "./rule_source.ts";
+import type { LessonInfo, Recording, Violation } from "./recording.ts";
+import { findExcerpts, findRuleSource } from "./source.ts";
 import { SANDBOX, TOUR } from "./tour.ts";
 
 const LESSONS = [SANDBOX, ...TOUR, ...BUGS];
@@ -31,6 +31,8 @@ const MAX_NODES = 7;
  * minutes to watch at the default speed.
  */
 const MAX_RUN_MS = 300_000;
+/** How much later a violation may come in a replay with correct rules, which wait for more replies. */
+const VIOLATION_DELAY_MS = 2_000;
 
 /** Thrown through a lesson's script when the user intervenes. */
 class Interruption extends Error {}
@@ -43,17 +45,46 @@ class Interruption extends Error {}
  */
 export async function record(fragment: string, untilMs = 0): Promise<Recording> {
   const link = new URLSearchParams(fragment);
-  const isSimulation = ["seed", "scenario", "bug", "nodes", "storm"].some((field) => link.has(field));
-  const run = isSimulation ? await recordSimulation(link) : recordLesson(link, untilMs);
+  const run = isSimulation(link) ? await recordSimulation(link) : recordLesson(link, untilMs);
   return { ...run, lessons: LESSONS.map(describeLesson) };
+}
+
+function isSimulation(link: URLSearchParams): boolean {
+  return ["seed", "scenario", "bug", "nodes", "storm"].some((field) => link.has(field));
+}
+
+/**
+ * Returns the time of a violation's cause: the wrong decision after which the violation happens even if every
+ * later decision is correct. A binary search replays the run to find it, since the latest wrong decision may
+ * be harmless, or belong to another bug. A run of the simulator is too long for that, and gets the latest.
+ *
+ * @param decisionsMs the times of the wrong decisions up to the violation, in order; at least one
+ */
+export function findCause(fragment: string, violation: Violation, decisionsMs: readonly number[]): number {
+  const link = new URLSearchParams(fragment);
+  for (const command of link.getAll("do")) if (parseInt(command) > violation.atMs) link.delete("do", command);
+  const isInevitable = (bugEndMs?: number) =>
+    recordLesson(link, violation.atMs + VIOLATION_DELAY_MS, { bugEndMs }).violations
+      .some(({ invariant, text }) => invariant === violation.invariant && text === violation.text);
+  let last = decisionsMs.length - 1;
+  for (let first = isSimulation(link) ? last : 0; first < last;) {
+    const middle = (first + last) >>> 1;
+    if (isInevitable(decisionsMs[middle])) last = middle;
+    else first = middle + 1;
+  }
+  return decisionsMs[last] ?? 0;
 }
 
 /**
  * Runs a lesson's script, which the first of the user's commands in `link` cuts short, and then those
  * commands. Continues until `untilMs`, and returns the recording. Tests vary `seed`, to show that the lessons
- * do not depend on it.
+ * do not depend on it. After `bugEndMs`, no bug has any effect.
  */
-export function recordLesson(link: URLSearchParams, untilMs: number, seed = 1): Omit<Recording, "lessons"> {
+export function recordLesson(
+  link: URLSearchParams,
+  untilMs: number,
+  { seed = 1, bugEndMs = Infinity } = {},
+): Omit<Recording, "lessons"> {
   const lesson = findNamed(link, "lesson", LESSONS) ?? SANDBOX;
   const hasBug = lesson.rule !== undefined && !link.has("fixed");
   const commands = link.getAll("do").map((text) => {
@@ -62,6 +93,7 @@ export function recordLesson(link: URLSearchParams, untilMs: number, seed = 1): 
   });
   const bugs = MUTANTS.filter(({ name }) => BUGS.some((bug) => bug.name === name));
   const recorder = new Recorder();
+  recorder.bugEndMs = bugEndMs;
   const world = new World({
     seed,
     settings: createSettings(lesson),
@@ -161,8 +193,9 @@ async function recordSimulation(link: URLSearchParams): Promise<Omit<Recording, 
   return { ...run, title, lesson: undefined, captions: [{ atMs: 0, text }], isFinal: true };
 }
 
-function describeLesson({ run: _, ...info }: Lesson): LessonInfo {
-  return info.rule === undefined ? info : { ...info, source: findRuleSource(info.name) };
+function describeLesson({ run: _, code, ...info }: Lesson): LessonInfo {
+  if (info.rule !== undefined) return { ...info, source: findRuleSource(info.name) };
+  return code === undefined ? info : { ...info, source: { excerpts: code.flatMap(findExcerpts) } };
 }
 
 function findNamed<T extends { readonly name: string }>(

@@ -7,8 +7,9 @@ import { type Entry, splitBatches } from "../../packraft/mod.ts";
 import type { Transit } from "../platform/mod.ts";
 import { RAFT_RULES, type RaftView, type Rules } from "../../src/raft/mod.ts";
 import {
-  checkOperations,
+  checkLinearizability,
   decodePackets,
+  describeViolation,
   type Host,
   type InvariantName,
   INVARIANTS,
@@ -16,7 +17,7 @@ import {
   type World,
 } from "../mod.ts";
 import { describeEntry, describeOperation, describePacket, previewText } from "./describe.ts";
-import type { Caption, Frame, LogCell, Message, NodeState, Recording, RunEvent } from "./recording.ts";
+import type { Frame, LogCell, Message, NodeState, Recording, RunEvent, Violation } from "./recording.ts";
 
 const MAX_LOG_CELLS = 40;
 const MAX_OPERATIONS = 5;
@@ -41,10 +42,14 @@ const LISTED_INVARIANTS: Partial<Record<InvariantName, string>> = {
 export class Recorder {
   /** The mutant whose rules are in effect. */
   bug: Mutant | undefined;
+  /** The time after which the rules decide correctly, whatever `bug` is. */
+  bugEndMs = Infinity;
   #world!: World;
   #isInteractive = false;
   readonly #frames: Frame[] = [];
-  readonly #violations = new Map<InvariantName, Caption>();
+  readonly #violations: (Violation & { readonly invariant: InvariantName })[] = [];
+  /** The ids of the operations whose responses were reported as not linearizable. */
+  readonly #inconsistentIds = new Set<number>();
   readonly #nodes = new Map<Host, { readonly view: RaftView | undefined; readonly state: NodeState }>();
   #events: RunEvent[] = [];
   #inFlight: Message[] = [];
@@ -66,7 +71,7 @@ export class Recorder {
   tolerateViolations(): void {
     this.#isInteractive = true;
     this.#world.checker.onViolation = ({ invariant, message }) => {
-      if (invariant in LISTED_INVARIANTS || this.#violations.size === 0) {
+      if (invariant in LISTED_INVARIANTS || this.#violations.length === 0) {
         this.addViolation(invariant, message);
       }
     };
@@ -81,6 +86,7 @@ export class Recorder {
     const names = mutants.flatMap(({ rules = {} }) => Object.keys(rules) as (keyof Rules)[]);
     const decide = (name: keyof Rules, args: unknown[]) => {
       const correct = Reflect.apply(RAFT_RULES[name], undefined, args);
+      if (this.#world.queue.nowMs > this.bugEndMs) return correct;
       const actual = Reflect.apply(this.bug?.rules?.[name] ?? RAFT_RULES[name], undefined, args);
       if (actual !== correct) {
         const difference = typeof actual === "object" ? "a wrong result" : `${actual} instead of ${correct}`;
@@ -113,24 +119,31 @@ export class Recorder {
     this.#events.push({ kind, text });
   }
 
-  addViolation(invariant: InvariantName, text: string): void {
-    if (this.#violations.has(invariant)) return;
-    this.#violations.set(invariant, { atMs: this.#world.queue.nowMs, text });
-    this.addEvent("violation", `${LISTED_INVARIANTS[invariant] ?? invariant} is violated`);
+  /** Records a violation, unless it is the same as an earlier one. Some checks repeat theirs at every step. */
+  addViolation(invariant: InvariantName, message: string): void {
+    const [text = "", ...details] = message.split("\n");
+    if (this.#violations.some((known) => known.invariant === invariant && known.text === text)) return;
+    const title = LISTED_INVARIANTS[invariant] ?? invariant;
+    const atMs = this.#world.queue.nowMs;
+    this.#violations.push({ invariant, title, atMs, text, details: details.join("\n") });
+    this.addEvent("violation", `${title} is violated`);
   }
 
-  finish(): Pick<Recording, "frames" | "invariants" | "maxTimeoutMs" | "endMs" | "traceHash"> {
+  finish(): Pick<Recording, "frames" | "invariants" | "violations" | "maxTimeoutMs" | "endMs" | "traceHash"> {
     this.#capture();
     const { settings, queue, trace } = this.#world;
-    const names = new Set([...Object.keys(LISTED_INVARIANTS) as InvariantName[], ...this.#violations.keys()]);
+    const names = new Set([
+      ...Object.keys(LISTED_INVARIANTS) as InvariantName[],
+      ...this.#violations.map(({ invariant }) => invariant),
+    ]);
     return {
       frames: this.#frames,
       invariants: [...names].map((name) => ({
         name,
         title: LISTED_INVARIANTS[name] ?? name,
         description: `${INVARIANTS[name].description} (${INVARIANTS[name].source})`,
-        violation: this.#violations.get(name),
       })),
+      violations: this.#violations,
       maxTimeoutMs: settings.electionTimeoutMs.max,
       endMs: queue.nowMs,
       traceHash: trace.hash,
@@ -214,14 +227,31 @@ export class Recorder {
   }
 
   #captureOperations(): void {
-    const { history, checker } = this.#world;
+    const { history } = this.#world;
     const eventCount = history.eventCount + history.failedIds.size;
     if (eventCount === this.#historyEventCount) return;
     this.#historyEventCount = eventCount;
     const operations = history.operations().slice(-MAX_OPERATIONS);
     this.#operations = operations.map((each) => describeOperation(each, history.failedIds.has(each.id)));
     this.#keys = [...new Set(operations.map(({ key }) => key))].sort();
-    if (this.#isInteractive) checker.guard(() => checkOperations(this.#world));
+    if (this.#isInteractive) this.#checkResponses();
+  }
+
+  /** Reports each response that is not linearizable. It is then left out, or it would hide the later ones. */
+  #checkResponses(): void {
+    const all = this.#world.history.operations();
+    const verdict = checkLinearizability(all.filter(({ id }) => !this.#inconsistentIds.has(id)));
+    if (verdict.outcome !== "violation") return;
+    for (const operation of verdict.unexplained) {
+      this.#inconsistentIds.add(operation.id);
+      const { text, result } = describeOperation(operation, false);
+      this.addViolation(
+        "linearizability",
+        `no order of the requests explains the result of request ${all.indexOf(operation) + 1}, ` +
+          `${text} → ${result}\n${describeViolation(verdict)}`,
+      );
+    }
+    this.#checkResponses();
   }
 
   #captureNode(host: Host): NodeState {

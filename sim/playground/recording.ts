@@ -18,6 +18,8 @@ export interface Recording {
   /** In order of time, starting at 0. Consecutive frames share the objects that did not change. */
   readonly frames: readonly Frame[];
   readonly invariants: readonly Invariant[];
+  /** In order of time. */
+  readonly violations: readonly Violation[];
   readonly maxTimeoutMs: number;
   readonly endMs: number;
   /** Whether the run cannot continue after `endMs`. */
@@ -35,8 +37,10 @@ export interface LessonInfo {
    * name of the mutant that it shows.
    */
   readonly rule?: string;
-  /** The source code that implements `rule`. */
-  readonly source?: RuleSource;
+  /** For a lesson about a bug, the invariant whose violation its last caption describes. */
+  readonly harm?: string;
+  /** The source code that the lesson is about. The sandbox has none. */
+  readonly source?: Source;
   /**
    * The parts of the page that the captions refer to. The page hides the other parts until the user asks for
    * all controls.
@@ -50,12 +54,17 @@ export interface LessonInfo {
  */
 export type Part = "Partition" | "Node" | "Disk" | "Link" | "Bug" | "Client" | "votes" | "indexes";
 
-export interface RuleSource {
+export interface Source {
+  readonly excerpts: readonly Excerpt[];
+  /** For a lesson about a bug, the mutant's version of the first excerpt. */
+  readonly replacement?: string;
+}
+
+export interface Excerpt {
   /** Relative to the repository root. */
   readonly path: string;
-  readonly excerpts: readonly { readonly firstLine: number; readonly lines: readonly string[] }[];
-  /** The mutant's version of the rule. */
-  readonly replacement: string;
+  readonly firstLine: number;
+  readonly lines: readonly string[];
 }
 
 export interface Caption {
@@ -149,6 +158,15 @@ export interface Invariant {
   readonly name: string;
   readonly title: string;
   readonly description: string;
-  /** The first violation. */
-  readonly violation: Caption | undefined;
+}
+
+export interface Violation {
+  /** The name and the title of the invariant. */
+  readonly invariant: string;
+  readonly title: string;
+  readonly atMs: number;
+  /** One line, which tells this violation from the invariant's others. */
+  readonly text: string;
+  /** Further lines, or "". */
+  readonly details: string;
 }

@@ -94,7 +94,7 @@ function election(c: LessonContext): void {
   );
   c.advance(250);
   c.explain(
-    "The leader keeps sending small messages, called heartbeats. They reset the followers' timers, so there is no further election. Your turn: crash node 1 and press Play (▶).",
+    "The leader keeps sending small messages, called heartbeats. They reset the followers' timers, so there is no further election. Your turn: crash node 1.",
     () => FIVE.every((node) => c.view(node)?.leader === 1 && c.term(node) === 1),
   );
 }
@@ -289,6 +289,7 @@ export const FIGURE_8: Lesson = {
   title: "Figure 8",
   section: "§5.4.2",
   nodes: 5,
+  code: ["mayCommit", "isUpToDate"],
   settings: { maxAppendBytes: 1, maxInflightAppends: 1 },
   run(c, hasBug) {
     c.prepare(5);
@@ -337,14 +338,30 @@ export const FIGURE_8: Lesson = {
 };
 
 export const TOUR: readonly Lesson[] = [
-  { name: "why-raft", title: "Why Raft?", section: "§2", nodes: 3, run: whyRaft },
-  { name: "election", title: "Election", section: "§5.2", nodes: 5, needs: ["votes", "Node"], run: election },
+  {
+    name: "why-raft",
+    title: "Why Raft?",
+    section: "§2",
+    nodes: 3,
+    code: ["quorum", "mayVoteFor"],
+    run: whyRaft,
+  },
+  {
+    name: "election",
+    title: "Election",
+    section: "§5.2",
+    nodes: 5,
+    needs: ["votes", "Node"],
+    code: ["resetElectionTimer", "voteOfCandidate", "mayVoteFor", "quorum"],
+    run: election,
+  },
   {
     name: "replication",
     title: "Replication",
     section: "§5.3",
     nodes: 5,
     needs: ["indexes", "Node", "Client"],
+    code: ["quorumIndex", "followerCommitIndex"],
     run: replication,
   },
   {
@@ -353,11 +370,35 @@ export const TOUR: readonly Lesson[] = [
     section: "§5.3",
     nodes: 3,
     needs: ["indexes", "Disk", "Client"],
+    code: ["sendAfterPersist", "ownMatchIndex"],
     run: slowDisk,
   },
-  { name: "split-vote", title: "Split vote", section: "§5.2", nodes: 4, needs: ["votes"], run: splitVote },
-  { name: "partition", title: "Partition", section: "§5.1 to §5.3", nodes: 5, run: partition },
-  { name: "log-repair", title: "Log repair", section: "§5.3", nodes: 7, needs: ["indexes"], run: logRepair },
+  {
+    name: "split-vote",
+    title: "Split vote",
+    section: "§5.2",
+    nodes: 4,
+    needs: ["votes"],
+    code: ["mayVoteFor", "resetElectionTimer"],
+    run: splitVote,
+  },
+  {
+    name: "partition",
+    title: "Partition",
+    section: "§5.1 to §5.3",
+    nodes: 5,
+    code: ["quorum", "adoptsTerm", "conflicts"],
+    run: partition,
+  },
+  {
+    name: "log-repair",
+    title: "Log repair",
+    section: "§5.3",
+    nodes: 7,
+    needs: ["indexes"],
+    code: ["prevMatches", "nextIndexAfter", "conflicts"],
+    run: logRepair,
+  },
   FIGURE_8,
-  { name: "retry", title: "Retry", section: "§8", nodes: 3, needs: ["Client"], run: retry },
+  { name: "retry", title: "Retry", section: "§8", nodes: 3, needs: ["Client"], code: ["once"], run: retry },
 ];

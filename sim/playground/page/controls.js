@@ -22,11 +22,6 @@ function nodeOptions(nodes, prefix = "") {
   return nodes.map(({ id }) => /** @type {const} */ ([id, prefix + id]));
 }
 
-/** @param {View} view */
-function hasEnded({ recording, player }) {
-  return recording.isFinal && player.nowMs >= recording.endMs;
-}
-
 /**
  * Whether a group of controls is available now. Unless all controls are shown, a lesson offers its own only
  * from its last caption, which invites the user to try them, or once the user has intervened.
@@ -86,7 +81,7 @@ export function Faults(view) {
   };
   return h(
     "fieldset",
-    { class: "card faults", disabled: hasEnded(view), "aria-label": "Faults" },
+    { class: "card faults", "aria-disabled": player.hasEnded, "aria-label": "Faults" },
     row(
       "Partition",
       view.showsAll && h("div", { class: "row" }, nodes.map(groupToggle)),
@@ -132,7 +127,7 @@ export function Faults(view) {
 
 /** @param {View} view */
 export function AddMember(view) {
-  const disabled = hasEnded(view) || view.frame.nodes.length >= MAX_NODES;
+  const disabled = view.player.hasEnded || view.frame.nodes.length >= MAX_NODES;
   return button("Add node", () => view.player.perform("add"), { disabled });
 }
 
@@ -147,7 +142,7 @@ export function Client(view) {
     const node = target || (findLeader(frame)?.id ?? 1);
     void player.perform(verb === "get" ? `get ${node} ${key}` : `put ${node} ${key} ${value}`);
   };
-  const submit = { class: "quiet", name: "verb", disabled: hasEnded(view) };
+  const submit = { class: "quiet", name: "verb", "aria-disabled": player.hasEnded };
   const hasForm = recording.lesson && isOffered(view, "Client");
   if (!hasForm && frame.operations.length === 0) return null;
   return card(

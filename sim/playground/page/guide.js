@@ -4,9 +4,10 @@
  * @module
  */
 import { h } from "preact";
-import { findViolations } from "./player.js";
+import { useLayoutEffect } from "preact/hooks";
+import { findDecisions } from "./player.js";
 import { button, card, findLeader } from "./widgets.js";
-/** @import { LessonInfo, Recording, RuleSource } from "../recording.ts" */
+/** @import { LessonInfo, Recording, Source } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
 /** @param {{ recording: Recording }} props */
@@ -33,11 +34,10 @@ export function Guide(view) {
   const count = captions.filter(({ atMs }) => atMs <= player.nowMs).length;
   const isLesson = lesson?.section !== undefined;
   const hasIntervened = isLesson && player.link.has("do");
-  const text = hasIntervened && count === captions.length
-    ? "You have taken over. Press Play (▶) to see what happens, or drag the timeline back and try something else."
-    : suggestNextStep(view) ?? captions[isLesson ? count - 1 : 0]?.text ??
-      "The cluster is being set up for the lesson.";
+  const text = narrate(view, count, hasIntervened);
+  useLayoutEffect(revealSubject, [text]);
   const { rule, section, source } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
+  const showCode = h("button", { class: "quiet", popovertarget: "source" }, "Show the code");
   const previous = captions[count - 2];
   const next = captions[count];
   const nextLesson = lessons[lessons.findIndex(({ name }) => name === lesson?.name) + 1] ?? lessons[0];
@@ -45,20 +45,23 @@ export function Guide(view) {
   /** @param {string} lesson */
   const open = (lesson) => () => location.hash = `lesson=${lesson}`;
   const primary = { class: "" };
+  const proceed = { ...primary, disabled: player.hasEnded };
   return card(
     "guide",
     isLesson && !hasIntervened
-      ? `Step ${count} of ${captions.length} · ${lesson.section} of the Raft paper`
+      ? `${
+        count === 0 ? "Setup" : `Step ${count} of ${captions.length}`
+      } · ${lesson.section} of the Raft paper`
       : "Guide",
-    h("p", { class: "caption", "aria-live": "polite" }, text),
+    h("p", { class: "caption", "aria-live": "polite", tabIndex: -1 }, text),
     lesson && h(
       "div",
       { class: "row" },
       isLesson && button("Previous", () => player.seek(previous?.atMs ?? 0), { disabled: !previous }),
-      hasIntervened && button("Restart the lesson", open(lesson.name)),
+      hasIntervened && button("Restart the lesson", open(`${lesson.name}${isFixed ? "&fixed" : ""}`)),
       !isLesson
         ? [
-          button(player.isPlaying ? "Pause" : "Continue", () => player.toggle(), primary),
+          button(player.isPlaying ? "Pause" : "Continue", () => player.toggle(), proceed),
           button("Start the tour", open(`${nextLesson?.name}`)),
           player.link.has("do") && button("Reset", open(lesson.name)),
         ]
@@ -72,32 +75,64 @@ export function Guide(view) {
           `Replay ${isFixed ? "with" : "without"} the bug`,
           open(`${lesson.name}${isFixed ? "" : "&fixed"}`),
         ),
+      source && !rule && showCode,
     ),
-    source && h(
+    rule && h(
       "div",
       { class: "rule" },
       h("p", null, h("b", null, `${frame.bug ? "Broken rule" : "Rule"} (${section}): `), rule),
-      h("button", { class: "quiet", popovertarget: "source" }, "Show the code"),
-      sourcePopover(source, frame.bug !== undefined),
+      showCode,
     ),
+    source && sourcePopover(source, frame.bug !== undefined),
   );
 }
 
-/** The code of the rule that the current bug breaks. @param {RuleSource} source @param {boolean} hasBug */
-function sourcePopover(source, hasBug) {
+/**
+ * The guide's text at the playhead.
+ * @param {View} view @param {number} count of the captions so far @param {boolean} hasIntervened in a lesson
+ */
+function narrate(view, count, hasIntervened) {
+  const { player, recording: { captions, lesson, violations } } = view;
+  if (lesson && player.hasEnded) {
+    const reason = violations.at(-1)?.atMs === player.nowMs
+      ? "The run cannot continue after this violation."
+      : "The run has reached its limit of five simulated minutes.";
+    return `${reason} Drag the timeline back to try something else.`;
+  }
+  const takenOver = "Press Play (▶) to see what happens, or drag the timeline back and try something else.";
+  const caption = captions[lesson?.section ? count - 1 : 0]?.text;
+  if (hasIntervened && count === captions.length) {
+    return `${caption?.match(/Your turn.*/)?.[0] ?? "You have taken over."} ${takenOver}`;
+  }
+  return suggestNextStep(view) ?? caption ??
+    (captions.length === 0
+      ? `You have taken over. ${takenOver}`
+      : "The cluster is being set up for the lesson.");
+}
+
+/** On a phone, the guide stays at the top. Scrolls the logs, and any controls below them, into view. */
+function revealSubject() {
+  const guide = document.querySelector(".guide");
+  if (guide === null || getComputedStyle(guide).position !== "sticky") return;
+  for (const part of [".cluster", ".scroller", ".alarm", ".client form", ".faults:not(:empty)"]) {
+    reveal(document.querySelector(part));
+  }
+}
+
+/** The code that a lesson is about. @param {Source} source @param {boolean} hasBug */
+function sourcePopover({ excerpts, replacement }, hasBug) {
   /** @param {string} line */
   const item = (line) => h("li", { class: /^\s*[/*]/.test(line) ? "aside" : "" }, line);
-  const [rule, ...helpers] = source.excerpts.map(({ firstLine, lines }) =>
-    h("ol", { start: firstLine }, lines.map(item))
-  );
   return h(
     "div",
     { id: "source", class: "card source", popover: "auto" },
-    h("h2", null, `The rule in ${source.path}`),
-    rule,
-    hasBug &&
-      h("p", null, "The bug replaces it with ", h("code", { class: "is-bug" }, source.replacement)),
-    helpers,
+    h("button", { class: "quiet", popovertarget: "source", popovertargetaction: "hide" }, "Close"),
+    excerpts.map(({ path, firstLine, lines }, at) => [
+      path !== excerpts[at - 1]?.path && h("h2", null, path),
+      h("ol", { start: firstLine }, lines.map(item)),
+      hasBug && at === 0 &&
+      h("p", null, "The bug replaces it with ", h("code", { class: "is-bug" }, replacement)),
+    ]),
   );
 }
 
@@ -109,7 +144,7 @@ function sourcePopover(source, hasBug) {
  */
 function suggestNextStep({ recording, frame }) {
   if (recording.lesson?.name !== "sandbox") return undefined;
-  if (findViolations(recording).some(({ atMs }) => atMs <= frame.atMs)) {
+  if (recording.violations.some(({ atMs }) => atMs <= frame.atMs)) {
     return "One of Raft's guarantees is broken. Continue to see what follows from it, or go back to see how it happened.";
   }
   const { nodes, links, bug, operations } = frame;
@@ -126,9 +161,9 @@ function suggestNextStep({ recording, frame }) {
     return `Node ${leader.id} is the leader, and node ${node.id} is cut off. Press “Heal” to let it catch up. ` +
       `Or ${bug ? "" : "set Bug to “Minority commit”, then "}isolate the leader and put another value.`;
   }
-  const lastIndex = node.log.at(-1)?.index ?? 0;
-  if (lastIndex > node.commitIndex && operations.length > 0) {
-    return `Node ${node.id} has appended entry ${lastIndex}, but cannot commit it without a majority, so the cell stays dashed. Watch the election timers: the rings around the other nodes.`;
+  const put = node.log.findLast(({ index, writeId }) => index > node.commitIndex && writeId !== undefined);
+  if (put !== undefined) {
+    return `Node ${node.id} has appended entry ${put.index}, but cannot commit it without a majority, so the cell stays dashed. Watch the election timers: the rings around the other nodes.`;
   }
   return `Node ${node.id} is cut off from the majority, but still acts as leader. ` +
     (operations.at(-1)?.result === "pending"
@@ -143,28 +178,27 @@ function reveal(element) {
 
 /**
  * A banner that shows the latest invariant violation, and the bug's wrong decision if playback is paused on
- * one. It offers to go back to the cause, which is taken to be the last wrong decision up to the first
- * violation.
+ * one. It offers to go back to that violation's cause.
  *
  * @param {View} view
  */
 export function Alarm({ player, recording, frame }) {
-  const violations = findViolations(recording).filter(({ atMs }) => atMs <= player.nowMs);
-  const [first] = violations;
-  // Of simultaneous violations, the one listed first usually leads to the others.
-  const latest = violations.find(({ atMs }) => atMs === violations.at(-1)?.atMs);
+  const violations = recording.violations.filter(({ atMs }) => atMs <= player.nowMs);
+  const isNarrated = violations.every(({ atMs }) => atMs <= (recording.captions.at(-1)?.atMs ?? 0));
+  // A lesson stays with the violation that its caption describes. Of simultaneous violations, the one that is
+  // found first usually leads to the others.
+  const latest = violations.find(({ invariant }) => isNarrated && invariant === recording.lesson?.harm) ??
+    violations.find(({ atMs }) => atMs === violations.at(-1)?.atMs);
   const decision = player.isPlaying ? undefined : frame.events.find(({ kind }) => kind === "bug");
-  const cause = first &&
-    recording.frames.findLast(({ atMs, events }) =>
-      atMs <= first.atMs && events.some(({ kind }) => kind === "bug")
-    );
+  const hasEarlierCause = latest && !(decision && latest.atMs === frame.atMs) &&
+    findDecisions(recording, latest).length > 0;
   return (latest || decision) &&
     h(
       "div",
       // Playback stops at a violation, and the reason may be scrolled out of view.
       { class: "alarm", role: "alert", ref: latest?.atMs === player.nowMs ? reveal : null },
       decision && h("p", null, h("b", null, "The bug acts in this step: "), decision.text, "."),
-      latest && h("p", null, h("b", null, `${latest.title} is violated: `), latest.text.split("\n")[0], "."),
-      cause && cause !== frame && button("Go back to the cause", () => player.seek(cause.atMs)),
+      latest && h("p", null, h("b", null, `${latest.title} is violated: `), latest.text, "."),
+      hasEarlierCause && button("Go back to the cause", () => player.seekCause(latest)),
     );
 }

@@ -103,7 +103,12 @@ function draw() {
         ),
     ),
   );
+  const focused = document.activeElement;
   render(page, document.body);
+  // If the focused control has disappeared, the keyboard continues from the caption.
+  if (!focused?.isConnected && document.activeElement === document.body) {
+    /** @type {HTMLElement | null} */ (document.querySelector(".caption"))?.focus({ preventScroll: true });
+  }
 }
 
 function open() {
@@ -122,6 +127,13 @@ addEventListener("keydown", (event) => {
   else return;
   event.preventDefault();
 });
+// A clicked button gives up the focus. Otherwise Space would press it again instead of playing.
+addEventListener("click", ({ detail, target }) => {
+  const isPointer = detail > 0;
+  if (isPointer && target instanceof Element) {
+    /** @type {HTMLElement | null} */ (target.closest("button, summary"))?.blur();
+  }
+}, { capture: true });
 addEventListener("hashchange", open);
 document.body.replaceChildren();
 open();

@@ -180,8 +180,11 @@ export function Invariants({ recording, frame }) {
     h(
       "ul",
       null,
-      recording.invariants.map(({ title, description, violation }) => {
-        const isViolated = violation !== undefined && violation.atMs <= frame.atMs;
+      recording.invariants.map(({ name, title, description }) => {
+        const violations = recording.violations.filter(({ invariant, atMs }) =>
+          invariant === name && atMs <= frame.atMs
+        );
+        const isViolated = violations.length > 0;
         return h(
           "li",
           { class: isViolated ? "violated" : "" },
@@ -199,7 +202,7 @@ export function Invariants({ recording, frame }) {
               title,
             ),
             h("p", { class: "aside" }, description),
-            isViolated && h("p", null, violation.text),
+            violations.map(({ text, details }) => h("p", null, `${text}\n${details}`)),
           ),
         );
       }),

@@ -3,7 +3,7 @@
  *
  * @module
  */
-/** @import { Frame, Recording } from "../recording.ts" */
+/** @import { Frame, Recording, Violation } from "../recording.ts" */
 
 /** Simulated time to record beyond the playhead. */
 const LOOKAHEAD_MS = 4_000;
@@ -38,8 +38,11 @@ export class Player {
   /** @param {() => void} onChange */
   constructor(onChange) {
     this.#onChange = onChange;
-    this.#worker.onerror = ({ message = "it did not load" }) => {
-      this.error = `the simulator needs a current browser: ${message}`;
+    this.#worker.onerror = ({ message }) => {
+      // Only a script that was downloaded and then failed has a message.
+      this.error = message
+        ? `the simulator needs a current browser: ${message}`
+        : "the simulator (worker.js) could not be downloaded; check the connection and reload the page";
       onChange();
     };
   }
@@ -57,6 +60,11 @@ export class Player {
     return Math.floor(this.nowMs) + 1;
   }
 
+  /** Whether the playhead is at the end of a run that cannot continue. */
+  get hasEnded() {
+    return this.recording?.isFinal === true && this.nowMs >= this.recording.endMs;
+  }
+
   /** @param {string} fragment */
   async open(fragment) {
     clearTimeout(this.#addressTimer);
@@ -69,7 +77,7 @@ export class Player {
     const recording = await this.#load((atMs ?? 0) + lookaheadMs);
     const isSandbox = recording.lesson?.name === "sandbox";
     this.openCount++;
-    const failureMs = recording.lesson === undefined ? findViolations(recording)[0]?.atMs : undefined;
+    const failureMs = recording.lesson === undefined ? recording.violations[0]?.atMs : undefined;
     this.#moveTo(atMs ?? failureMs ?? recording.captions[0]?.atMs ?? 0);
     if (isSandbox && atMs === undefined && !matchMedia("(prefers-reduced-motion)").matches) this.toggle();
   }
@@ -80,6 +88,7 @@ export class Player {
    * @param {string} command
    */
   async perform(command) {
+    if (this.hasEnded) return this.#onChange();
     for (const old of this.link.getAll("do")) if (parseInt(old) > this.nowMs) this.link.delete("do", old);
     this.nowMs = this.commandMs;
     this.link.append("do", `${this.nowMs} ${command}`);
@@ -115,19 +124,34 @@ export class Player {
     this.#updateAddress();
   }
 
+  /** Pauses at the wrong decision that caused a violation. @param {Violation} violation */
+  async seekCause(violation) {
+    this.seek(this.nowMs);
+    if (this.#isLoading) return; // this request would supersede a recording
+    const decisionsMs = this.recording && findDecisions(this.recording, violation);
+    this.seek(await this.#request({ violation, decisionsMs }));
+  }
+
+  /** The times at which the arrow keys stop: every step and every caption. */
+  get #stops() {
+    const { frames = [], captions = [] } = this.recording ?? {};
+    return [...frames.filter(isStep), ...captions].map(({ atMs }) => atMs).sort((a, b) => a - b);
+  }
+
   stepBack() {
-    this.seek(
-      this.recording?.frames.findLast((frame) => frame.atMs < this.nowMs && isStep(frame))?.atMs ?? 0,
-    );
+    // A lesson starts at its first caption. What comes before only sets it up.
+    const startMs = this.recording?.lesson?.section && this.recording.captions[0]?.atMs || 0;
+    const previousMs = this.#stops.findLast((atMs) => atMs < this.nowMs) ?? 0;
+    this.seek(this.nowMs < startMs ? previousMs : Math.max(startMs, previousMs));
   }
 
   async stepForward() {
-    const findNext = () => this.recording?.frames.find((frame) => frame.atMs > this.nowMs && isStep(frame));
+    const findNext = () => this.#stops.find((atMs) => atMs > this.nowMs);
     if (findNext() === undefined && this.recording?.isFinal === false) {
       if (this.#isLoading) return; // a held key would request replays faster than the worker runs them
       await this.#extend();
     }
-    this.seek(findNext()?.atMs ?? Infinity);
+    this.seek(findNext() ?? Infinity);
   }
 
   /** @param {number} byMs */
@@ -136,9 +160,7 @@ export class Player {
     if (recording === undefined || this.#isLoading) return;
     // A lesson's captions already lead up to its violations.
     const isNarrated = recording.captions.some(({ atMs }) => atMs > nowMs);
-    const stop = (isNarrated ? recording.captions : findViolations(recording)).find(({ atMs }) =>
-      atMs > nowMs
-    );
+    const stop = (isNarrated ? recording.captions : recording.violations).find(({ atMs }) => atMs > nowMs);
     if (stop !== undefined && stop.atMs <= nowMs + byMs) return this.seek(stop.atMs);
     this.#moveTo(nowMs + byMs);
     if (this.nowMs < recording.endMs) return;
@@ -156,25 +178,30 @@ export class Player {
     return this.#load(this.nowMs + LOOKAHEAD_MS);
   }
 
+  /** Asks the worker to record the run up to `untilMs`, and stores the recording. @param {number} untilMs */
+  async #load(untilMs) {
+    return this.recording = /** @type {Recording} */ (await this.#request({ untilMs }));
+  }
+
   /**
-   * Asks the worker to record the run up to `untilMs`, and stores the recording. Never resolves if the
-   * request fails or a later one supersedes it.
+   * Sends the worker a request about the current link. Never resolves if the request fails or a later one
+   * supersedes it.
    *
-   * @param {number} untilMs
-   * @returns {Promise<Recording>}
+   * @param {object} request
+   * @returns {Promise<any>}
    */
-  #load(untilMs) {
+  #request(request) {
     const id = ++this.#requestId;
     this.#isLoading = true;
-    this.#worker.postMessage({ id, fragment: `${this.link}`, untilMs });
+    this.#worker.postMessage({ id, fragment: `${this.link}`, ...request });
     return new Promise((resolve) => {
       this.#worker.onmessage = ({ data }) => {
         if (data.id !== id) return;
         this.#isLoading = false;
-        this.recording = data.recording;
         this.error = data.error ?? "";
-        if (data.recording === undefined) this.#onChange();
-        else resolve(data.recording);
+        if (data.error === undefined) return resolve(data.result);
+        this.recording = undefined;
+        this.#onChange();
       };
     });
   }
@@ -195,12 +222,13 @@ export function isStep({ events }) {
 }
 
 /**
- * The violations in order of time.
+ * The times at which a bug made a wrong decision, up to a violation.
  *
- * @param {Recording} recording
+ * @param {Recording} recording @param {Violation} violation
  */
-export function findViolations({ invariants }) {
-  return invariants.flatMap(({ title, violation }) => violation ? { title, ...violation } : []).sort((a, b) =>
-    a.atMs - b.atMs
-  );
+export function findDecisions({ frames }, violation) {
+  return frames.filter(({ atMs, events }) =>
+    atMs <= violation.atMs && events.some(({ kind }) => kind === "bug")
+  )
+    .map(({ atMs }) => atMs);
 }

@@ -26,9 +26,14 @@ export function card(name, title, ...children) {
   return h("section", { class: `card ${name}`, "aria-label": title }, h("h2", null, title), ...children);
 }
 
-/** @param {ComponentChildren} label @param {() => unknown} onClick @param {object} props */
-export function button(label, onClick, props = {}) {
-  return h("button", { type: "button", class: "quiet", onClick, ...props }, label);
+/**
+ * A button. A disabled one stays focusable, so that a keyboard user does not lose their place.
+ * @param {ComponentChildren} label @param {() => unknown} onClick
+ * @param {{ disabled?: boolean } & Record<string, unknown>} props
+ */
+export function button(label, onClick, { disabled, ...props } = {}) {
+  const behaviour = disabled ? { "aria-disabled": true } : { onClick };
+  return h("button", { type: "button", class: "quiet", ...behaviour, ...props }, label);
 }
 
 /**

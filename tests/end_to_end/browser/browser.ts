@@ -4,18 +4,17 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import type { Browser, BrowserContextOptions, Page } from "playwright-core";
+import type { Browser, BrowserContextOptions, Locator, Page } from "playwright-core";
 import { environmentVariable } from "../../../src/cli/environment.ts";
 
 const NAMES = ["chromium", "chromium-browser", "google-chrome"];
 /** If set, a screenshot of each scene is saved there. */
 const SCREENSHOT_DIRECTORY = environmentVariable("DRAFTY_SCREENSHOTS");
 
-function findBrowser(): string | undefined {
-  const configured = environmentVariable("DRAFTY_CHROMIUM");
-  if (configured !== undefined) return configured;
+/** Returns the path of the first of these programs on the PATH. */
+export function findProgram(names: readonly string[]): string | undefined {
   const folders = (environmentVariable("PATH") ?? "").split(":");
-  return folders.flatMap((folder) => NAMES.map((name) => `${folder}/${name}`)).find((path) => {
+  return folders.flatMap((folder) => names.map((name) => `${folder}/${name}`)).find((path) => {
     try {
       return Deno.statSync(path).isFile;
     } catch {
@@ -24,16 +23,19 @@ function findBrowser(): string | undefined {
   });
 }
 
-const executablePath = findBrowser();
+const executablePath = environmentVariable("DRAFTY_CHROMIUM") ?? findProgram(NAMES);
 
-/** Registers a test that needs a browser. It is skipped if none is installed. */
-export function browserTest(name: string, run: (browser: Browser) => Promise<void>): void {
-  const isAvailable = executablePath !== undefined;
+/**
+ * Registers a test that needs a browser. It is skipped if none is installed.
+ * @param problem another reason to skip it
+ */
+export function browserTest(name: string, run: (browser: Browser) => Promise<void>, problem?: string): void {
+  if (executablePath === undefined) {
+    problem = "needs --allow-all, and chromium on the PATH, or DRAFTY_CHROMIUM";
+  }
   Deno.test({
-    name: isAvailable
-      ? name
-      : `${name} (skipped: needs --allow-all, and chromium on the PATH, or DRAFTY_CHROMIUM)`,
-    ignore: !isAvailable,
+    name: problem === undefined ? name : `${name} (skipped: ${problem})`,
+    ignore: problem !== undefined,
     // The browser's pipes close shortly after it exits.
     sanitizeResources: false,
     sanitizeOps: false,
@@ -71,9 +73,19 @@ export async function assertAccessible(page: Page, where: string): Promise<void>
   assertEquals(found, [], where);
 }
 
-export async function saveScreenshot(page: Page, name: string): Promise<void> {
+/** Whether the top and the bottom of an element are on the screen, with nothing over them. */
+export function isInView(element: Locator): Promise<boolean> {
+  return element.evaluate((element) => {
+    const { left, top, bottom } = element.getBoundingClientRect();
+    return [top + 2, bottom - 2].every((y) =>
+      element.contains(element.ownerDocument.elementFromPoint(left + 12, y))
+    );
+  });
+}
+
+export async function saveScreenshot(page: Page, name: string, fullPage = true): Promise<void> {
   if (SCREENSHOT_DIRECTORY === undefined) return;
-  await page.screenshot({ path: `${SCREENSHOT_DIRECTORY}/${name}.png`, fullPage: true });
+  await page.screenshot({ path: `${SCREENSHOT_DIRECTORY}/${name}.png`, fullPage });
 }
 
 /** Asserts that the page is accessible and fits the screen, on a phone in dark mode and on a desktop in light mode. */

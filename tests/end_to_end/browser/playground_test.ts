@@ -1,5 +1,5 @@
 /** Drives `drafty playground` as a new user would. `tests/sim/playground` checks the content of every lesson. */
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
 import { findMutant } from "../../../sim/mutants/mod.ts";
 import { BUGS } from "../../../sim/playground/bugs.ts";
@@ -8,7 +8,7 @@ import { findScenario, runScenario } from "../../../sim/scenarios/mod.ts";
 import { serveFile } from "../../../src/api/web/mod.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
 import { startPlayground } from "../../../tools/playground_server.ts";
-import { assertAccessible, browserTest, openPage, saveScreenshot } from "./browser.ts";
+import { assertAccessible, browserTest, isInView, openPage, saveScreenshot } from "./browser.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 
@@ -207,7 +207,7 @@ browserTest(
 
     await page.goto(base);
     await see("h1", "Why Raft?");
-    assertEquals(await page.locator(":is(a, button, input, select):visible").count(), 7);
+    assertEquals(await page.locator(":is(a, button, input, select):visible").count(), 8);
     // The second caption explains these.
     assertEquals(await page.locator("tr.leader .cell span").allTextContents(), ["no-op", "config", "x=old"]);
     await assertAccessible(page, "first lesson");
@@ -219,6 +219,9 @@ browserTest(
       assertEquals(await page.evaluate("document.documentElement.scrollHeight - innerHeight"), 0, title);
       const hasControls = await page.locator(".faults button, .client button").count() > 0;
       assertEquals(hasControls, (await page.locator(".caption").innerText()).includes("Your turn"), title);
+      await button("Show the code").press("Enter");
+      assertMatch(await page.locator(".source").innerText(), /src\/.*\.ts\s+\/\*\*/, title);
+      await button("Close").press("Enter");
       await page.getByText(/^Next: /).press("Enter");
     }
 
@@ -243,10 +246,124 @@ browserTest(
     await button("Lessons").press("Enter");
     await assertAccessible(page, "list of lessons");
     await page.getByRole("link", { name: "Double vote" }).press("Enter");
+    await see("h1", "Double vote");
     await button("Show the code").press("Enter");
     await assertAccessible(page, "code of a rule");
     await see(".source li", "mayVoteFor: (candidate: NodeId, votedFor: NodeId): boolean =>");
     await see(".source code", "mayVoteFor: () => true");
     assertEquals(missing, []);
+  },
+);
+
+const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+const see = (page: Page, panel: string, text: string | RegExp) =>
+  page.locator(panel, { hasText: text }).first().waitFor();
+
+/** Registers a test whose page does not play by itself. `open` loads a link's fragment. */
+function playgroundTest(
+  name: string,
+  run: (page: Page, open: (fragment: string) => Promise<void>) => Promise<void>,
+): void {
+  browserTest(name, async (browser) => {
+    await using server = await startPlayground();
+    const page = await openPage(browser, { reducedMotion: "reduce" });
+    await run(page, async (fragment) => {
+      await page.goto("about:blank");
+      await page.goto(`${server.url}#${fragment}`);
+      await page.locator("main .card").first().waitFor();
+    });
+  });
+}
+
+playgroundTest("each violation stops playback and leads to its own cause", async (page, open) => {
+  await open(
+    "lesson=sandbox&do=901+bug+commits-on-one&do=902+put+1+x+1&do=1454+bug+reads-without-quorum" +
+      "&do=1626+partition+1&do=1627+pause+1&do=2437+put+4+x+2&do=2613+resume+1&do=2614+get+1+x&t=2700",
+  );
+  await button(page, "Go back to the cause").click();
+  await see(page, ".alarm", "readConfirmed returned true");
+
+  await open(
+    "do=1000+bug+commits-on-one&do=1001+partition+1&do=1002+put+1+x+1&do=1003+put+1+y+2" +
+      "&do=3000+get+2+x&do=3200+get+2+y&t=3000",
+  );
+  await page.getByLabel("Speed").selectOption("1");
+  for (const key of ["x", "y"]) {
+    await button(page, "Continue").click();
+    await see(page, ".alarm", `get ${key} → not found`);
+    await button(page, "Play").waitFor();
+  }
+
+  await open("lesson=votes-twice");
+  await page.getByLabel("Timeline").press("End");
+  await see(page, ".caption", "two leaders");
+  await see(page, ".alarm", "Election Safety is violated");
+});
+
+playgroundTest("the guide stays true whatever the user does", async (page, open) => {
+  await open("lesson=votes-twice&fixed&do=200+heal&t=200");
+  await button(page, "Restart the lesson").click();
+  await see(page, ".guide", /Step 1 of.*Replay with the bug/);
+
+  await open("lesson=replication");
+  await page.getByLabel("Timeline").press("End");
+  await button(page, "Crash").click();
+  await see(page, ".caption", "Your turn: crash three followers and put another value. Press Play");
+
+  await open("do=100+crash+1&t=2000");
+  await see(page, ".caption", "You have taken over");
+  await open("do=592+partition+1&do=593+put+1+x+1&t=593");
+  assertMatch(await page.locator(".caption").innerText(), /^Node 1 is cut off/);
+
+  await open(`${[1, 2, 3, 4, 5].map((node) => `do=500+crash+${node}`).join("&")}&t=300000`);
+  await see(page, ".caption", "limit of five simulated minutes");
+  assert(await button(page, "Continue").isDisabled());
+
+  await page.context().route("**/worker.js", (route) => route.abort());
+  await open("");
+  await see(page, "[role=alert]", "could not be downloaded");
+});
+
+playgroundTest(
+  "the keyboard plays and steps through every caption, and a phone shows its subject",
+  async (page, open) => {
+    await open("t=1000");
+    await button(page, "Put").click();
+    await page.keyboard.press("Space");
+    await page.locator(".playback").getByRole("button", { name: "Pause" }).waitFor();
+    await see(page, ".operations", "OK");
+    assertEquals(await page.locator(".operations li").count(), 1);
+
+    await open("lesson=why-raft");
+    await page.keyboard.press("ArrowLeft");
+    await see(page, ".guide > h2", "Step 1 of 8");
+    const steps = new Set<string | undefined>();
+    while (steps.size < 3) {
+      steps.add((await page.locator(".guide > h2").innerText()).split(" ")[1]);
+      if (steps.size < 3) await page.keyboard.press("ArrowRight");
+    }
+    assertEquals([...steps], ["1", "2", "3"]);
+    for (const _ of [2, 1]) await button(page, "Previous").press("Enter");
+    assert(await button(page, "Previous").isDisabled());
+    await see(page, "button:focus", "Previous");
+
+    await page.setViewportSize({ width: 390, height: 720 });
+    for (const { name, title } of [...TOUR, ...BUGS]) {
+      await page.evaluate(`location.hash = "lesson=${name}"`);
+      await see(page, "h1", title);
+      for (const position of ["first", "last"]) {
+        if (position === "last") await page.getByLabel("Timeline").press("End");
+        await saveScreenshot(page, `playground-phone-${name}-${position}`, false);
+        for (
+          const part of await page.locator(".caption, .logs tbody th, .faults button, .client button").all()
+        ) {
+          assert(await isInView(part), `${name}, ${position} caption: ${await part.innerText()}`);
+        }
+      }
+    }
+    await button(page, "Show the code").click();
+    await saveScreenshot(page, "playground-phone-code", false);
+    await button(page, "Close").click();
+    assert(await page.locator(".source").isHidden());
   },
 );

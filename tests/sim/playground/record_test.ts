@@ -4,10 +4,9 @@ import CLASSROOM from "../../../docs/learn/classroom.md" with { type: "text" };
 import PAPER from "../../../docs/learn/paper.md" with { type: "text" };
 import GUIDE from "../../../docs/learn/playground.md" with { type: "text" };
 import { BUGS } from "../../../sim/playground/bugs.ts";
-import { record, recordLesson } from "../../../sim/playground/record.ts";
+import { findCause, record, recordLesson } from "../../../sim/playground/record.ts";
 import type { Frame, Recording } from "../../../sim/playground/recording.ts";
 import { TOUR } from "../../../sim/playground/tour.ts";
-import RULES from "../../../src/raft/rules.ts" with { type: "text" };
 import { RAFT_RULES, type Rules } from "../../../src/raft/mod.ts";
 import { runVariant, type Variant } from "../../../sim/mod.ts";
 import { findMutant } from "../../../sim/mutants/mod.ts";
@@ -17,19 +16,11 @@ import { slowTest } from "../../support/slow.ts";
 type Run = Omit<Recording, "lessons">;
 
 const SEEDS = [1, 2, 3];
-const HARM: Readonly<Record<string, string>> = {
-  "votes-twice": "election-safety",
-  "commits-on-one": "linearizability",
-  "no-consistency-check": "state-machine-safety",
-  "vote-ignores-log": "linearizability",
-  "commits-old-terms": "state-machine-safety",
-  "reads-without-quorum": "linearizability",
-};
 
 /** A caption whose claim is false violates "expectation". */
-const findViolated = ({ invariants }: Run) => invariants.filter(({ violation }) => violation !== undefined);
-const findViolation = ({ invariants }: Run, name: string) =>
-  invariants.find((each) => each.name === name)?.violation;
+const findViolated = ({ violations }: Run) => violations.map(({ invariant }) => invariant);
+const findViolation = ({ violations }: Run, name?: string) =>
+  violations.find(({ invariant }) => invariant === name);
 const frameAt = ({ frames }: Run, ms: number) => frames.findLast(({ atMs }) => atMs <= ms) as Frame;
 const nodeAt = (run: Run, ms: number, id: number) => frameAt(run, ms).nodes[id - 1];
 
@@ -41,20 +32,20 @@ function play(...commands: string[]): Run {
 for (const { name } of [...TOUR, ...BUGS]) {
   slowTest(`without a bug, the captions of ${name} are true and all invariants hold`, () => {
     for (const seed of SEEDS) {
-      const run = recordLesson(new URLSearchParams(`lesson=${name}&fixed`), 0, seed);
+      const run = recordLesson(new URLSearchParams(`lesson=${name}&fixed`), 0, { seed });
       assertEquals(findViolated(run), [], `seed ${seed}`);
       assert(run.captions.length >= 2);
     }
   });
 }
 
-for (const { name } of BUGS) {
+for (const { name, harm: invariant } of BUGS) {
   Deno.test(`${name} plays from a wrong decision to its harm, and can continue`, () => {
     for (const seed of SEEDS) {
-      const run = recordLesson(new URLSearchParams(`lesson=${name}`), 4_000, seed);
+      const run = recordLesson(new URLSearchParams(`lesson=${name}`), 4_000, { seed });
       assertEquals([findViolation(run, "expectation"), run.isFinal], [undefined, false], `seed ${seed}`);
       const cause = run.frames.find(({ events }) => events.some(({ kind }) => kind === "bug"));
-      const harm = findViolation(run, HARM[name] ?? "");
+      const harm = findViolation(run, invariant);
       const last = run.captions.at(-1);
       assert(cause && harm && last && cause.atMs <= harm.atMs && harm.atMs <= last.atMs, `seed ${seed}`);
     }
@@ -93,9 +84,48 @@ Deno.test("requests that ended in an error are no longer pending", async () => {
 
 Deno.test("a bug acts only while it is switched on", () => {
   const write = ["1002 partition 1", "1003 put 1 x 1"];
-  const violated = findViolated(play(...write, "1004 bug commits-on-one")).map(({ name }) => name);
+  const violated = findViolated(play(...write, "1004 bug commits-on-one"));
   assertArrayIncludes(violated, ["committed-on-quorum", "leader-completeness"]);
   assertEquals(findViolated(play("1000 bug commits-on-one", "1001 bug off", ...write)), []);
+});
+
+/** Returns the rule that is blamed for the last violation of an invariant, and the time of its decision. */
+function blame(fragment: string, invariant?: string): [string | undefined, number] {
+  const run = recordLesson(new URLSearchParams(fragment), fragment.includes("do=") ? 9_000 : 0);
+  const violation = run.violations.findLast((each) => each.invariant === invariant);
+  assert(violation, fragment);
+  const findDecision = ({ events }: Frame) => events.find(({ kind }) => kind === "bug");
+  const decisions = run.frames.filter((frame) => frame.atMs <= violation.atMs && findDecision(frame));
+  const atMs = findCause(fragment, violation, decisions.map(({ atMs }) => atMs));
+  return [findDecision(frameAt(run, atMs))?.text.match(/\((\w+) returned/)?.[1], atMs];
+}
+
+slowTest("a violation is traced to the decision that caused it, not to the latest one", () => {
+  for (const { name, harm } of BUGS) {
+    const [rule] = Object.keys(findMutant(name)?.rules ?? {});
+    assertEquals(blame(`lesson=${name}`, harm)[0], rule, name);
+  }
+  const lostWrite = "do=1000+bug+commits-on-one&do=1001+partition+1&do=1002+put+1+x+1";
+  // The second bug acts on the read, which would return nothing without it too.
+  const [rule, atMs] = blame(
+    `${lostWrite}&do=3000+bug+reads-without-quorum&do=3001+get+2+x`,
+    "linearizability",
+  );
+  assertEquals([rule, atMs < 1_200], ["quorumIndex", true]);
+});
+
+Deno.test("every lost write is reported", () => {
+  const run = play(
+    "1000 bug commits-on-one",
+    "1001 partition 1",
+    "1002 put 1 x 1",
+    "1003 put 1 y 2",
+    "3000 get 2 x",
+    "4000 get 2 y",
+    "5000 get 2 z",
+  );
+  const reads = run.violations.filter(({ invariant }) => invariant === "linearizability");
+  assertEquals(reads.map(({ text }) => text.match(/get \w/)?.[0]), ["get x", "get y"]);
 });
 
 Deno.test("crashed, paused, wiped and added nodes all catch up", () => {
@@ -194,7 +224,7 @@ Deno.test("a disk stays slow through a pause and a restart, until it is restored
   assertEquals(findViolated(run), []);
 });
 
-Deno.test("each bug shows the code that runs with and without it, under the right line numbers", async () => {
+Deno.test("each bug shows the code that runs with and without it", async () => {
   const { lessons } = await record("");
   // Transpiling changes the layout and removes types.
   const normalize = (code: string) =>
@@ -203,13 +233,23 @@ Deno.test("each bug shows the code that runs with and without it, under the righ
     const source = lessons.find((lesson) => lesson.name === name)?.source;
     const [rule, broken] = Object.entries(findMutant(name)?.rules ?? {})[0] ?? [];
     assert(source, name);
-    assertEquals(normalize(source.replacement), normalize(`${rule}: ${broken}`));
+    assertEquals(normalize(source.replacement ?? ""), normalize(`${rule}: ${broken}`));
     const shown = source.excerpts.flatMap(({ lines }) => lines).join("\n");
     assertStringIncludes(normalize(shown), normalize(`${RAFT_RULES[rule as keyof Rules]}`));
-    for (const { firstLine, lines } of source.excerpts) {
-      const actual = RULES.split("\n").slice(firstLine - 1, firstLine - 1 + lines.length);
+  }
+});
+
+Deno.test("every lesson shows whole declarations of the real code, under the right line numbers", async () => {
+  const { lessons } = await record("");
+  for (const { name } of [...TOUR, ...BUGS]) {
+    const excerpts = lessons.find((lesson) => lesson.name === name)?.source?.excerpts ?? [];
+    assert(excerpts.length > 0, name);
+    for (const { path, firstLine, lines } of excerpts) {
+      const file = await Deno.readTextFile(new URL(`../../../${path}`, import.meta.url));
+      const actual = file.split("\n").slice(firstLine - 1, firstLine - 1 + lines.length);
       assertEquals(lines.map((line) => line.trim()), actual.map((line) => line.trim()));
-      assert(!actual.includes("};"), `${name} shows more than its rule`);
+      const text = lines.join("\n");
+      assertEquals([text.split("/**").length, text.split("{").length], [2, text.split("}").length], text);
     }
   }
 });
@@ -243,7 +283,7 @@ slowTest("recording a simulator run changes neither its trace nor its failure", 
   for (const [link, variant] of Object.entries(variants)) {
     const { traceHash, failure } = await runVariant({ ...plain, ...variant }, 7, {});
     const run = await record(`seed=7&${link}`);
-    assertEquals([run.traceHash, findViolated(run)[0]?.name], [traceHash, failure?.invariant], link);
+    assertEquals([run.traceHash, findViolated(run)[0]], [traceHash, failure?.invariant], link);
   }
 });
 
