@@ -1,5 +1,7 @@
 /** The dashboard of a real node, over HTTP. */
 import { assertEquals, assertMatch } from "@std/assert";
+import { duration, size } from "../../../src/api/dashboard/assets/format.js";
+import { formatDuration, formatSize } from "../../../src/text/mod.ts";
 import { testOnLoopback } from "../../support/loopback.ts";
 import { HttpCluster, HttpNode } from "../../support/api/http_node.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
@@ -34,6 +36,12 @@ testOnLoopback(
     assertEquals((await node.get("/dashboard/none.js")).status, 404);
   },
 );
+
+Deno.test("the dashboard writes durations and sizes as the CLI does", () => {
+  for (let value = 0; value < 1e15; value = Math.ceil(1.01 * value + 1)) {
+    assertEquals([duration(value), size(value)], [formatDuration(value), formatSize(value)]);
+  }
+});
 
 testOnLoopback("the overview includes unreachable members", async () => {
   await using node = await HttpNode.start(2, { adviseOnCluster: ({ code }) => `custom advice for ${code}` });

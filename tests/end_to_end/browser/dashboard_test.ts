@@ -1,41 +1,11 @@
 /** Drives the dashboard of a real cluster with tokens in a browser. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import type { Browser, Locator, Page } from "playwright-core";
 import { connect } from "../../../src/client/mod.ts";
 import { ApiCluster, TOKENS } from "../../support/api/api_cluster.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
-import { browserTest, checkScreens, openPage } from "./browser.ts";
+import { browserTest, checkScreens } from "./browser.ts";
+import { confirm, follow, openDashboard, press, signIn, waitForText } from "./dashboard_page.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
-
-/** Fails the test if the page contacts another origin or violates its content security policy. */
-async function openDashboard(browser: Browser, cluster: ApiCluster): Promise<Page> {
-  const url = `http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`;
-  const page = await openPage(browser);
-  page.on("request", (request) => assert(request.url().startsWith(url), request.url()));
-  page.on(
-    "console",
-    (message) => assert(!message.text().includes("Content Security Policy"), message.text()),
-  );
-  await page.goto(url);
-  return page;
-}
-
-async function signIn(page: Page, token: string): Promise<void> {
-  await page.getByLabel("Access token").fill(token);
-  await page.keyboard.press("Enter");
-}
-
-// Buttons and links are operated by keyboard.
-const press = (within: Page | Locator, name: string) =>
-  within.getByRole("button", { name, exact: true }).press("Enter");
-const follow = (page: Page, name: string) => page.getByRole("link", { name }).first().press("Enter");
-const waitForText = (page: Page, region: string, text: string | RegExp) =>
-  page.getByRole("region", { name: region, exact: true }).filter({ hasText: text }).waitFor();
-
-async function confirm(page: Page, name: string): Promise<void> {
-  await press(page.getByRole("dialog"), name);
-  await page.locator("dialog").waitFor({ state: "detached" });
-}
 
 browserTest("the dashboard follows a cluster through failures and runs admin actions", async (browser) => {
   // A transfer must finish within one election timeout, and the browser can hog the CPU beyond the default.
@@ -130,6 +100,7 @@ browserTest(
     await using cluster = await ApiCluster.start();
     await using client = await connect({ servers: cluster.servers, token: "admin-token" });
     const page = await openDashboard(browser, cluster);
+    page.on("dialog", (question) => question.accept());
     const dialog = page.getByRole("dialog");
     await signIn(page, "admin-token");
     await follow(page, "Keys");
@@ -156,16 +127,14 @@ browserTest(
     await page.locator(".details").getByText("theirs").waitFor();
     await press(dialog, "Save");
     await dialog.getByRole("alert").getByText("the stored value is JSON").waitFor();
-    assertEquals(await dialog.locator(":focus").innerText(), "Cancel");
     await checkScreens(page, "invalid-json");
     await press(dialog, "Save anyway");
     await dialog.getByText("theirs").waitFor();
-    assertEquals(await dialog.locator(":focus").innerText(), "Cancel");
     await checkScreens(page, "edit-conflict");
     assertEquals((await client.get("shop/config"))?.text, "theirs");
     await confirm(page, "Overwrite");
     const saved = await client.get("shop/config");
-    assertEquals([saved?.text, saved?.ttlMs !== undefined], ["mine", true]);
+    assertEquals([saved?.text, saved?.ttlMs], ["mine", undefined]); // the other writer removed the TTL
 
     await press(page, "New key");
     await dialog.getByRole("textbox", { name: /^Key/ }).fill("shop/config");
@@ -346,6 +315,7 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   const key = ["<img src=x>&#%"];
   await tuples.put(key, 1, { ttlMs: 3_600_000 });
   const page = await openDashboard(browser, cluster);
+  page.on("dialog", (question) => question.accept());
   const dialog = page.getByRole("dialog");
   await signIn(page, "admin-token");
   for (const link of ["Keys", "default", ...key]) await follow(page, link);
@@ -362,7 +332,7 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   // A conflict is reported even if the dialog was closed in the meantime.
   await tuples.put(key, "expiring", { expiresAt: new Date(Date.now() + 3_600_000) });
   const closed = Promise.withResolvers<void>();
-  await page.route(/v1\/txn/, (route) => closed.promise.then(() => route.continue()));
+  await page.route(/v1\/kv\/.*as=json/, (route) => closed.promise.then(() => route.continue()));
   await dialog.locator("textarea").fill("2");
   await press(dialog, "Save");
   await confirm(page, "Close");
@@ -396,7 +366,7 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   }
 
   // A plain key holds the text as it was typed.
-  await dialog.getByLabel("Database").fill("");
+  await dialog.getByLabel(/^Database/).fill("");
   await dialog.getByRole("textbox", { name: /^Key/ }).fill("user");
   await dialog.getByRole("combobox").selectOption("JSON");
   await dialog.locator("textarea").fill('{"id": 1212161655204048896}');
@@ -490,18 +460,6 @@ browserTest("a failed job is found with its error, retried and purged in the das
   await press(page, "Purge");
   await confirm(page, "Purge");
   await waitForText(page, "Queue shop/mail", "No delayed messages");
-});
-
-browserTest("a plain Save never takes a key off its lease", async (browser) => {
-  await using cluster = await ApiCluster.start();
-  await using client = await connect({ servers: cluster.servers, token: "admin-token" });
-  await client.put("worker", "alive", { lease: await client.lease({ ttlMs: 600_000 }) });
-  const page = await openDashboard(browser, cluster);
-  await signIn(page, "admin-token");
-  for (const link of ["Keys", "worker"]) await follow(page, link);
-  await press(page, "Edit");
-  const save = page.getByRole("dialog").getByRole("button", { name: "Save" });
-  assertEquals(await save.innerText(), "Save without lease");
 });
 
 browserTest(

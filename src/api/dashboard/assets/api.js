@@ -18,6 +18,9 @@ const RETRY_MS = 1_000;
 const MIN_RELOAD_MS = 500;
 const RELOAD_PAUSE_FACTOR = 3;
 const TOKEN_KEY = "drafty token";
+/** Fires "write" after each request that may have changed something. */
+const WRITES = new EventTarget();
+let writeCount = 0;
 
 /** An error response, or with status 0 the lack of any response. */
 export class ApiError extends Error {
@@ -28,27 +31,6 @@ export class ApiError extends Error {
     this.outcome = outcome;
     this.reason = reason;
   }
-}
-
-/**
- * JSON text that is sent in a request exactly as the user typed it. Parsing and reserializing it in the
- * browser would round a 64-bit id before the node could reject it.
- */
-export class JsonText {
-  /** @param {string} text @throws {SyntaxError} unless it is one JSON value */
-  constructor(text) {
-    JSON.parse(text);
-    this.text = text;
-  }
-}
-
-/** Like `JSON.stringify`, but inserts a `JsonText` unchanged. @param {unknown} value @returns {string} */
-function stringify(value) {
-  if (value instanceof JsonText) return value.text;
-  if (Array.isArray(value)) return `[${value.map(stringify).join()}]`;
-  if (typeof value !== "object" || value === null) return JSON.stringify(value);
-  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringify(field)}`).join()}}`;
 }
 
 /**
@@ -81,7 +63,8 @@ function throwNoResponse() {
 
 /** @param {string} path @param {RequestInit} options */
 async function send(path, options) {
-  const headers = new Headers({ "x-requested-with": "drafty" });
+  const headers = new Headers(options.headers);
+  headers.set("x-requested-with", "drafty");
   if (hasToken()) headers.set("authorization", `Bearer ${sessionStorage.getItem(TOKEN_KEY)}`);
   const response = await fetch(`v1/${path}`, { ...options, headers, cache: "no-store" }).catch(
     throwNoResponse,
@@ -93,17 +76,21 @@ async function send(path, options) {
 
 /**
  * @param {string} path
- * @param {{ method?: string, json?: unknown, signal?: AbortSignal, timeoutMs?: number }} options
+ * @param {RequestInit & { json?: unknown, timeoutMs?: number }} options
  * @returns {Promise<any>}
  */
-export async function request(path, { method, json, signal, timeoutMs = TIMEOUT_MS } = {}) {
+export async function request(path, { json, signal, timeoutMs = TIMEOUT_MS, ...options } = {}) {
   const timeout = AbortSignal.timeout(timeoutMs);
-  const options = {
-    method,
-    body: json === undefined ? undefined : stringify(json),
+  const response = await send(path, {
+    body: JSON.stringify(json),
     signal: AbortSignal.any([timeout, signal ?? timeout]),
-  };
-  return (await send(path, options)).json().catch(throwNoResponse);
+    ...options,
+  });
+  if (options.method) {
+    writeCount++;
+    WRITES.dispatchEvent(new Event("write"));
+  }
+  return response.json().catch(throwNoResponse);
 }
 
 /** Resolves at the first change in an event stream, or when it ends. @param {Response} response */
@@ -163,6 +150,7 @@ async function follow({ load, watch, pollMs }, stopped, publish) {
 
 /**
  * Loads data and keeps it current while the tab is visible. After an error, the last data stays available.
+ * Polled data is also reloaded after each of the user's writes.
  *
  * @template T
  * @param {string} id identifies the data, which is discarded when this changes
@@ -172,6 +160,7 @@ async function follow({ load, watch, pollMs }, stopped, publish) {
 export function useLiveData(id, source) {
   const [state, setState] = useState({ id });
   const isHidden = useEventValue(document, "visibilitychange", () => document.hidden);
+  const lastWrite = useEventValue(WRITES, "write", () => writeCount);
   useEffect(() => {
     if (source.paused || isHidden && !source.hiddenPollMs) return;
     const controller = new AbortController();
@@ -183,7 +172,7 @@ export function useLiveData(id, source) {
       },
     );
     return () => controller.abort();
-  }, [id, isHidden, source.paused]);
+  }, [id, isHidden, source.paused, source.pollMs && lastWrite]);
   return { data: undefined, ...state.id === id && state };
 }
 

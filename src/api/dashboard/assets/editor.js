@@ -5,40 +5,57 @@
  * @module
  */
 import { h } from "preact";
-import { useState } from "preact/hooks";
-import { ApiError, request, withQuery } from "./api.js";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { ApiError, request } from "./api.js";
 import {
+  formatDatabase,
   formatKey,
+  formatKeyPath,
   formatLink,
   hasPlainKeys,
+  isMisleadingName,
   listPrefixes,
   parseKey,
+  parseNewKey,
+  startNewKey,
   startsWith,
-  toTypedKey,
+  toParameter,
   tryParseJson,
 } from "./key_format.js";
-import { computeTtlMs, readEntry, toEditable, Value, VALUE_TYPES } from "./values.js";
+import { computeTtlMs, formatExpiry, readEntry, toEditable, toUpload, Value, VALUE_TYPES } from "./values.js";
 import { ActionDialog, field } from "./widgets.js";
 /** @import { Entry, Key } from "../api_types.ts" */
 /** @import { Route } from "./key_format.js" */
+/** @import { Upload } from "./values.js" */
 /** @import { App } from "./widgets.js" */
+
+/** @typedef {{ ttl?: string, expires_at?: string | null, keep_expiry?: boolean }} Expiry of a put */
+
+/** @param {Event} event */
+const readInput = (event) => /** @type {HTMLInputElement} */ (event.target).value;
 
 /**
  * Hook for a write that is conditional on the version of `entry`, or without `entry` on the key's absence.
- * After a conflict, it provides a notice with the current value, and makes the next attempt conditional on
- * that value's version.
+ * After a conflict, it provides a notice with the current value and expiry, and makes the next attempt
+ * conditional on that value's version.
  * @param {Entry | undefined} entry
  */
 function useConditionalWrite(entry) {
   const [conflict, setConflict] = useState(/** @type {{ current: Entry | null } | null} */ (null));
   const current = conflict ? conflict.current : entry;
   /**
-   * @param {string} db @param {Key} key @param {object} write @returns {Promise<boolean>} false on a conflict
+   * @param {string} db @param {Key} key
+   * @param {(Upload & Expiry) | null} put null deletes the key
+   * @returns {Promise<boolean>} false on a conflict
    */
-  const commit = async (db, key, write) => {
-    const checks = [{ key: "set" in write ? write.set : key, version: current?.version ?? null }];
+  const commit = async (db, key, put, keyInUrl = toParameter(key)) => {
+    const { body, ...parameters } = put ?? {};
     try {
-      await request(withQuery("txn", { db }), { method: "POST", json: { checks, writes: [write] } });
+      await request(formatKeyPath("kv", keyInUrl, { db, ...parameters }), {
+        method: put ? "PUT" : "DELETE",
+        headers: current ? { "if-match": `"${current.version}"` } : { "if-none-match": "*" },
+        body,
+      });
       return true;
     } catch (error) {
       if (!(error instanceof ApiError && error.status === 412)) throw error;
@@ -48,14 +65,19 @@ function useConditionalWrite(entry) {
   };
   const problem = !conflict?.current
     ? "no longer exists."
-    : `${entry ? "has changed since you opened it" : "already exists"}. Its value is now:`;
+    : `${entry ? "has changed since you opened it" : "already exists"}. It is now:`;
   const notice = conflict && h(
     "div",
     { class: "notice", role: "alert" },
     h("p", null, h("b", null, "Conflict: nothing was written."), ` This key ${problem}`),
-    conflict.current && h(Value, { entry: conflict.current }),
+    conflict.current && valueAndExpiry(conflict.current),
   );
   return { commit, notice, current, clearConflict: () => setConflict(null) };
+}
+
+/** @param {Entry} entry */
+function valueAndExpiry(entry) {
+  return [h(Value, { entry }), h("p", null, `Expires: ${formatExpiry(entry)}`)];
 }
 
 /**
@@ -91,7 +113,7 @@ function useJsonWarning(current) {
 export function DeleteDialog({ app, db, entry }) {
   const { key } = entry;
   const { commit, notice } = useConditionalWrite(entry);
-  const run = async () => await commit(db, key, { delete: key }) ? `Deleted ${formatKey(key)}.` : undefined;
+  const run = async () => await commit(db, key, null) ? `Deleted ${formatKey(key)}.` : undefined;
   return h(
     ActionDialog,
     {
@@ -107,103 +129,162 @@ export function DeleteDialog({ app, db, entry }) {
 }
 
 /**
- * A dialog that restores a key's past value, `entry`, by writing it as a new version.
- * @param {{ app: App, route: Route, entry: Entry, current: Entry | null }} props
+ * A dialog that restores a key's past value, `entry`, by writing it as a new version. The value gets its
+ * original deadline, unless the key is now attached to a lease.
+ * @param {{ app: App, route: Route, entry: Entry, latest: Entry | null }} props
  */
-export function RestoreDialog({ app, route, entry, current }) {
-  const { key, value, json, u64, v8, expires_at } = entry;
-  const { commit, notice } = useConditionalWrite(current ?? undefined);
-  const [lostExpiry] = useState(
-    entry.leased ? "was attached to a lease" : computeTtlMs(entry) === 0 && "has expired",
-  );
+export function RestoreDialog({ app, route, entry, latest }) {
+  const { key, expires_at } = entry;
+  const { commit, notice, current } = useConditionalWrite(latest ?? undefined);
+  const [hadExpired] = useState(computeTtlMs(entry) === 0);
+  const lease = current?.lease;
+  const lostExpiry = !lease && (entry.leased ? "was attached to a lease" : hadExpired && "has expired");
+  const deadline = lease || lostExpiry ? null : expires_at;
   const run = async () => {
     // Fail if the value expired while the dialog was open. Writing it with its past expiry time would delete
     // the key.
-    if (!lostExpiry && computeTtlMs(entry) === 0) throw new Error("this value has just expired");
-    if (
-      !await commit(route.db, key, {
-        set: key,
-        value,
-        json,
-        u64,
-        v8,
-        ...!lostExpiry && expires_at && { expires_at },
-      })
-    ) {
-      return undefined;
-    }
+    if (deadline && computeTtlMs(entry) === 0) throw new Error("this value has just expired");
+    const put = { ...toUpload(entry), expires_at: deadline, keep_expiry: Boolean(lease) };
+    if (!await commit(route.db, key, put)) return undefined;
     location.hash = formatLink({ ...route, revision: undefined });
     return `Restored ${formatKey(key)}.`;
   };
   const label = notice ? "Overwrite" : lostExpiry ? "Restore without expiry" : "Restore";
+  const expiry = lease ? `keeps lease ${lease}` : deadline ? `still expires at ${deadline}` : "never expires";
   return h(
     ActionDialog,
     { app, run, label, title: `Restore ${formatKey(key)}?`, destructive: label !== "Restore" },
-    h(
-      "p",
-      null,
-      `Its value at revision ${route.revision} is written as a new version.`,
-      expires_at && !lostExpiry && ` It still expires at ${expires_at}.`,
-    ),
-    lostExpiry &&
-      h("p", { class: "notice" }, `This value ${lostExpiry}. If you restore it, it will never expire.`),
-    notice ?? (current && [h("p", null, "It replaces the current value:"), h(Value, { entry: current })]),
+    h("p", null, `Its value of revision ${entry.mod_revision} is written as a new version, which ${expiry}.`),
+    lostExpiry && h("p", { class: "notice" }, `This value ${lostExpiry}.`),
+    notice ??
+      (current && h("div", null, h("p", null, "It replaces the current value:"), valueAndExpiry(current))),
   );
 }
 
 /**
- * Edits `entry`, or creates a key if there is none.
- * @param {{ app: App, route: Route, entry?: Entry, loadedMs?: number }} props
+ * Hook for the editor's expiry fields. Until the user changes them, they show the stored key's expiry, and a
+ * save keeps it. If the key has disappeared, a save gives it the TTL that the fields show.
+ *
+ * @param {Entry | undefined} entry the key as it was opened, at the Unix time `loadedMs`
+ * @param {Entry | null | undefined} current
+ * @param {number | undefined} loadedMs
  */
-export function Editor({ app, route, entry, loadedMs }) {
+function useExpiry(entry, current, loadedMs) {
+  const shown = current ?? entry;
+  const storedTtl = useMemo(() => {
+    const ttlMs = shown && !shown.lease
+      ? computeTtlMs(shown, shown === entry ? loadedMs : undefined)
+      : Infinity;
+    return ttlMs < Infinity ? `${Math.ceil(ttlMs / 1_000) || 1}` : "";
+  }, [shown]);
+  const [typedTtl, setTtl] = useState(/** @type {string | undefined} */ (undefined));
+  const [detachedLease, detach] = useState(/** @type {number | null} */ (null));
+  const ttl = typedTtl ?? storedTtl;
+  const lease = current?.lease;
+  const detaches = Boolean(lease) && (ttl !== "" || lease === detachedLease);
+  const isKept = Boolean(current) && ttl === storedTtl && !detaches;
+  return {
+    /** @type {Expiry} */
+    expiry: isKept ? { keep_expiry: true } : { ttl: ttl && `${Number(ttl)}s` },
+    ttlField: field("TTL in seconds", {
+      type: "number",
+      min: 1,
+      value: ttl,
+      placeholder: lease && !detaches ? `With lease ${lease}` : "Never expires",
+      onInput: (/** @type {Event} */ event) =>
+        setTtl(readInput(event) === storedTtl ? undefined : readInput(event)),
+    }, isKept && ttl ? "Unchanged: the key keeps its expiry time" : undefined),
+    leaseField: lease
+      ? h(
+        "label",
+        null,
+        h("input", {
+          type: "checkbox",
+          checked: detaches,
+          disabled: ttl !== "",
+          onInput: () => detach(detaches ? null : lease),
+        }),
+        ` Detach the key from lease ${lease}`,
+      )
+      : shown?.lease &&
+        h("p", { class: "notice" }, `The key is created again, without lease ${shown.lease}.`),
+  };
+}
+
+/**
+ * Hook for the fields that name a new key. They show the key as it will be saved.
+ * @param {Route} route @param {readonly string[]} databases the names of those that exist
+ * @param {() => void} onInput
+ */
+function useNewKey(route, databases, onInput) {
+  const start = startNewKey(route.prefix);
+  const [name, setName] = useState(start.text);
+  const [db, setDb] = useState(route.db);
+  useLayoutEffect(() => {
+    const input = /** @type {HTMLInputElement | null} */ (document.querySelector("dialog [name=key]"));
+    input?.setSelectionRange(start.caret, start.caret);
+  }, []);
+  const key = parseKey(db, name);
+  const isNewDatabase = db !== "" && !databases.includes(db);
+  const checkKey = () => {
+    if (name === start.text) throw new Error("the key has no name yet; add one to its folder");
+    if (isNewDatabase && isMisleadingName(db)) {
+      throw new Error(
+        `the database ${formatDatabase(db)} would look like another one; ` +
+          "remove its extra spaces or invisible characters, or leave the field empty for plain keys",
+      );
+    }
+    return parseNewKey(db, name);
+  };
+  const syntax = hasPlainKeys(db) ? 'Text, or {"hex": "00ff"}' : 'A tuple: ["users", 1] or users/ada';
+  const fields = h(
+    "div",
+    { class: "fields", onInput },
+    field("Key", {
+      name: "key",
+      required: true,
+      value: name,
+      onInput: (/** @type {Event} */ event) => setName(readInput(event)),
+    }, name === start.text || name === "" ? syntax : `Saved as ${formatKey(key)}`),
+    field("Database", {
+      value: db,
+      onInput: (/** @type {Event} */ event) => setDb(readInput(event)),
+    }, isNewDatabase ? "Saving creates this database" : "Leave it empty for plain keys"),
+  );
+  return { db, key, checkKey, fields };
+}
+
+/**
+ * Edits `entry`, or creates a key if there is none.
+ * @param {{ app: App, route: Route, entry?: Entry, loadedMs?: number, databases?: string[] }} props
+ */
+export function Editor({ app, route, entry, loadedMs, databases = [] }) {
   const { commit, notice, current, clearConflict } = useConditionalWrite(entry);
   const json = useJsonWarning(current);
-  const [db, setDb] = useState(route.db);
-  const [initial] = useState(() => {
-    const ttlMs = entry && !entry.lease ? computeTtlMs(entry, loadedMs) : Infinity;
-    return { ...entry && toEditable(entry), ttl: ttlMs < Infinity ? `${Math.ceil(ttlMs / 1_000) || 1}` : "" };
-  });
-  const [chosenType, setType] = useState(initial.type);
+  const { expiry, ttlField, leaseField } = useExpiry(entry, current, loadedMs);
+  const newKey = useNewKey(route, databases, clearConflict);
+  const { db } = newKey;
+  const key = entry?.key ?? newKey.key;
+  const [initial] = useState(() => entry && toEditable(entry));
+  const [chosenType, setType] = useState(initial?.type);
   const type = chosenType ?? (hasPlainKeys(db) ? "Text (UTF-8 bytes)" : "JSON");
   /** @param {Record<string, string>} fields */
-  const run = async ({ name = "", text = "", ttl }) => {
+  const run = async ({ text = "" }) => {
+    const keyInUrl = entry ? toParameter(key) : newKey.checkKey();
     if (type === "Text (UTF-8 bytes)" && !json.check(text)) return undefined;
-    const key = entry?.key ?? parseKey(db, name);
-    // Keep the original expiry time only if the TTL field is unedited and the stored key still expires then.
-    // If another client has changed the expiry, the original time may have passed, and saving with it would
-    // delete the key.
-    const expiry = ttl === initial.ttl && entry?.expires_at && entry.expires_at === current?.expires_at
-      ? { expires_at: entry.expires_at }
-      : ttl && { ttl_ms: Number(ttl) * 1_000 };
-    const write = { set: entry?.key ?? toTypedKey(db, name), ...VALUE_TYPES[type](text, db), ...expiry };
-    if (!await commit(db, key, write)) return undefined;
+    const isUnedited = entry && type === initial?.type && text === initial.text;
+    const value = isUnedited ? toUpload(entry) : VALUE_TYPES[type](text, db);
+    if (!await commit(db, key, { ...value, ...expiry }, keyInUrl)) return undefined;
     if (!entry) location.hash = formatLink({ db, key, prefix: findFolder(app, db, key) });
     return `Saved ${formatKey(key)}.`;
   };
-  const readInput = (/** @type {Event} */ event) => /** @type {HTMLInputElement} */ (event.target).value;
   const onType = (/** @type {Event} */ event) => setType(/** @type {typeof type} */ (readInput(event)));
-  const keyHint = hasPlainKeys(db) ? 'Text, or {"hex": "00ff"}' : 'A tuple: ["users", 1] or users/ada';
-  const label = notice
-    ? (json.warning ? "Overwrite anyway" : "Overwrite")
-    : json.warning
-    ? "Save anyway"
-    : current?.lease
-    ? "Save without lease"
-    : "Save";
-  const title = entry ? `Edit ${formatKey(entry.key)}` : "New key";
+  const label = `${notice ? "Overwrite" : "Save"}${json.warning ? " anyway" : ""}`;
+  const title = entry ? `Edit ${formatKey(key)}` : "New key";
   return h(
     ActionDialog,
     { app, run, title, label, destructive: label !== "Save" },
-    !entry && h(
-      "div",
-      { class: "fields", onInput: clearConflict },
-      field("Key", { name: "name", required: true, defaultValue: formatKey(route.prefix) }, keyHint),
-      field("Database", {
-        value: db,
-        placeholder: "Plain keys",
-        onInput: (/** @type {Event} */ event) => setDb(readInput(event)),
-      }),
-    ),
+    !entry && newKey.fields,
     h(
       "label",
       { class: "field" },
@@ -212,7 +293,7 @@ export function Editor({ app, route, entry, loadedMs }) {
         name: "text",
         rows: notice ? 4 : 9,
         spellcheck: false,
-        defaultValue: initial.text,
+        defaultValue: initial?.text,
         onInput: json.clear,
       }),
     ),
@@ -229,16 +310,10 @@ export function Editor({ app, route, entry, loadedMs }) {
           Object.keys(VALUE_TYPES).map((name) => h("option", null, name)),
         ),
       ),
-      field("TTL in seconds", {
-        name: "ttl",
-        type: "number",
-        min: 1,
-        defaultValue: initial.ttl,
-        placeholder: "Never expires",
-      }),
+      ttlField,
     ),
+    leaseField,
     json.warning,
-    current?.lease && h("p", { class: "notice" }, `Saving detaches this key from lease ${current.lease}.`),
     notice,
   );
 }

@@ -1,5 +1,5 @@
 /**
- * Display formatting.
+ * Display formatting. `duration` and `size` follow `src/text/phrases.ts`, which a browser cannot load.
  *
  * @module
  */
@@ -43,11 +43,11 @@ export function size(bytes) {
   const units = ["B", "kB", "MB", "GB", "TB"];
   let value = bytes;
   let unit = 0;
-  while (value >= 999.5 && unit < units.length - 1) {
+  while (value >= 1_000 && unit < units.length - 1) {
     value /= 1_000;
     unit++;
   }
-  return `${unit === 0 || value >= 99.5 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
+  return `${unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }
 
 /**
@@ -61,11 +61,15 @@ export function timeOfDay(wallMs) {
   return date.toLocaleTimeString("en-GB", isToday ? undefined : { day: "numeric", month: "short", year });
 }
 
-/** @param {import("../api_types.ts").NodeOverview} node */
-export function displayRole({ report, member, rejection }) {
+/**
+ * @param {import("../api_types.ts").NodeOverview} node
+ * @param {number | null} leader the leader of the highest term. An earlier one may not know of it yet.
+ */
+export function displayRole({ node, report, member, rejection }, leader) {
   if (rejection) return "running";
   if (report === null) return "unreachable";
   if (report.role === "pre_candidate" || report.role === "candidate") return "candidate";
   if (report.role === "rejoining") return report.awaiting ? `awaiting ${report.awaiting}` : "rejoining";
+  if (report.role === "leader" && node !== leader) return "deposed";
   return member === "learner" ? "learner" : report.role;
 }

@@ -7,31 +7,40 @@ import { h } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { request, useLiveData } from "./api.js";
 import { DeleteDialog, Editor, RestoreDialog } from "./editor.js";
-import { duration, timeOfDay } from "./format.js";
-import { formatKey, formatKeyPath, formatLink } from "./key_format.js";
-import { computeTtlMs, readEntry, Value } from "./values.js";
+import { timeOfDay } from "./format.js";
+import { formatKey, formatKeyPath, formatLink, toParameter } from "./key_format.js";
+import { formatExpiry, readEntry, Value } from "./values.js";
 import { button, loadingState, placeholder } from "./widgets.js";
 /** @import { Entry, Key } from "../api_types.ts" */
 /** @import { Route } from "./key_format.js" */
 /** @import { App } from "./widgets.js" */
 
-const HISTORY_PAGE = { limit: 20, preview: 80 };
+/** @typedef {{ entries: Entry[], more: boolean }} HistoryPage */
+
+const HISTORY_ITEMS = 20;
+/** The most revisions that are listed above a past one. */
+const MAX_NEWER_ITEMS = 200;
+const PREVIEW_LENGTH = 80;
 
 /** @param {{ app: App, route: Route & { key: Key }, canWrite: boolean }} props */
 export function KeyDetails({ app, route, canWrite }) {
   const { db, key, revision } = route;
-  const id = formatKeyPath("history", key, { db, revision, ...HISTORY_PAGE });
+  const id = formatLink({ db, prefix: "", key, revision });
   const result = useLiveData(id, {
     load: (signal) =>
       Promise.all([
         readEntry(route, signal),
-        request(id, { signal }).catch((error) => error.reason === "noHistory" ? null : Promise.reject(error)),
+        loadHistory(route, signal).catch((error) =>
+          error.reason === "noHistory" ? [] : Promise.reject(error)
+        ),
         revision ? readEntry({ db, key }, signal) : null,
       ]),
-    watch: revision ? undefined : formatKeyPath("watch", key, { db, preview: 1 }),
+    watch: formatKeyPath("watch", toParameter(key), { db, preview: 1 }),
     paused: app.paused,
   });
-  const [entry, history, current = null] = result.data ?? [];
+  const [entry, history = [], latest = null] = result.data ?? [];
+  const viewed = history.flatMap(({ entries }) => entries)
+    .find(({ mod_revision }) => Number(mod_revision) <= (revision ?? Infinity));
   // Focus the heading when a key is selected. Keyboard users then need not tab through the rest of the key
   // list, and a phone scrolls to the value.
   const ref = useRef(/** @type {HTMLHeadingElement | null} */ (null));
@@ -44,7 +53,7 @@ export function KeyDetails({ app, route, canWrite }) {
       "div",
       { class: "toolbar" },
       h("h2", { ref, tabindex: -1 }, h("code", null, formatKey(key))),
-      revision && entry && entry.version !== current?.version && app.identity.role !== "read" &&
+      revision && entry && entry.version !== latest?.version && app.identity.role !== "read" &&
         !app.paused &&
         button(
           "Restore this value",
@@ -53,8 +62,8 @@ export function KeyDetails({ app, route, canWrite }) {
               h(RestoreDialog, {
                 app,
                 route,
-                entry: { ...entry, leased: history?.entries[0]?.leased },
-                current,
+                entry: { ...entry, leased: viewed?.leased },
+                latest,
               }),
             ),
         ),
@@ -69,18 +78,30 @@ export function KeyDetails({ app, route, canWrite }) {
     entry === null &&
       placeholder(revision ? `This key did not exist at revision ${revision}.` : "This key does not exist."),
     entry && [metadata(entry, result.loadedMs, !revision), h(Value, { entry })],
-    history?.entries.length > 0 && historyList(route, history),
+    history[0]?.entries[0] && historyList(route, history, viewed),
   );
+}
+
+/**
+ * Loads a key's history, newest first. If that page does not reach the route's revision, a second one starts
+ * there.
+ * @param {Route & { key: Key }} route @param {AbortSignal} signal
+ */
+async function loadHistory({ db, key, revision }, signal) {
+  /** @param {number} limit @param {number} [revision] @returns {Promise<HistoryPage>} */
+  const read = (limit, revision) =>
+    request(formatKeyPath("history", toParameter(key), { db, revision, limit, preview: PREVIEW_LENGTH }), {
+      signal,
+    });
+  const newest = await read(revision ? MAX_NEWER_ITEMS : HISTORY_ITEMS);
+  const isComplete = !revision || !newest.more || Number(newest.entries.at(-1)?.mod_revision) <= revision;
+  return isComplete ? [newest] : [newest, await read(HISTORY_ITEMS, revision)];
 }
 
 /** @param {Entry} entry @param {number | undefined} loadedMs @param {boolean} isCurrent */
 function metadata(entry, loadedMs, isCurrent) {
-  const ttlMs = computeTtlMs(entry, loadedMs);
-  const expiry = entry.lease
-    ? h("a", { href: `#/leases?id=${entry.lease}` }, `With lease ${entry.lease}`)
-    : ttlMs < Infinity
-    ? `Within ${duration(ttlMs)}`
-    : "Never";
+  const text = formatExpiry(entry, loadedMs);
+  const expiry = entry.lease ? h("a", { href: `#/leases?id=${entry.lease}` }, text) : text;
   const facts = {
     Version: h("code", null, entry.version),
     ...entry.mod_revision !== null && { Revision: entry.mod_revision },
@@ -93,19 +114,37 @@ function metadata(entry, loadedMs, isCurrent) {
   );
 }
 
-/** @param {Route} route @param {{ entries: Entry[], more: boolean }} history */
-function historyList(route, { entries, more }) {
-  const items = entries.map(({ mod_revision, deleted, preview, time }) => {
+/** Scrolls a list so that this item is at its bottom or above. @param {HTMLElement | null} item */
+function reveal(item) {
+  const list = item?.parentElement;
+  if (item && list) {
+    list.scrollTop += item.getBoundingClientRect().bottom - list.getBoundingClientRect().bottom;
+  }
+}
+
+/** @param {Route} route @param {HistoryPage[]} pages @param {Entry | undefined} viewed */
+function historyList(route, pages, viewed) {
+  /** @param {Entry} entry */
+  const item = (entry) => {
+    const { mod_revision, deleted, preview, time } = entry;
     const revision = mod_revision ?? 0;
-    const value = deleted ? h("i", null, "deleted") : h("code", null, preview);
-    const href = formatLink({ ...route, revision });
-    const label = `Revision ${revision}${time ? `, ${timeOfDay(Date.parse(time))}` : ""}`;
-    return h("li", { key: revision }, h("a", { href }, h("small", null, label), " ", value));
+    const isViewed = entry === viewed;
+    return h(
+      "li",
+      { key: revision, ref: isViewed && route.revision ? reveal : null },
+      h(
+        "a",
+        { href: formatLink({ ...route, revision }), "aria-current": isViewed },
+        h("small", null, `Revision ${revision}${time ? `, ${timeOfDay(Date.parse(time))}` : ""}`),
+        " ",
+        deleted ? h("i", null, "deleted") : h("code", null, preview),
+        entry === pages[0]?.entries[0] && [" ", h("small", null, "latest")],
+      ),
+    );
+  };
+  const items = pages.flatMap(({ entries, more }) => {
+    const href = formatLink({ ...route, revision: Number(entries.at(-1)?.mod_revision) - 1 });
+    return [...entries.map(item), more && h("li", { key: href }, h("a", { href }, "Older revisions…"))];
   });
-  const older = formatLink({ ...route, revision: (entries.at(-1)?.mod_revision ?? 0) - 1 });
-  return [
-    h("h3", null, "History"),
-    h("ol", { class: "items history", "aria-label": "History" }, items),
-    more && h("a", { href: older }, "Older revisions"),
-  ];
+  return [h("h3", null, "History"), h("ol", { class: "items history", "aria-label": "History" }, items)];
 }

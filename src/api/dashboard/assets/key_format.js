@@ -22,6 +22,16 @@ export function hasPlainKeys(db) {
   return db === "" || db === "etcd";
 }
 
+/** Whether a database's name would look like another one on the screen. @param {string} db */
+export function isMisleadingName(db) {
+  return /^[ "]| $| {2}|[^\S ]|\p{C}|^plain keys$/iu.test(db);
+}
+
+/** @param {string} db */
+export function formatDatabase(db) {
+  return isMisleadingName(db) ? JSON.stringify(db) : db || "Plain keys";
+}
+
 /** @param {Key} key */
 export function formatKey(key) {
   return typeof key === "string" && !/^["{\s]|\s$|\p{Cc}/u.test(key) ? key : JSON.stringify(key);
@@ -44,17 +54,50 @@ export function parseKey(db, text) {
 }
 
 /**
- * Converts the name that the user typed for a new key into the key of a write request. `parseKey` is for
- * browsing, and silently drops a tuple's final slash or rounds a large number. This function leaves a tuple
- * as text for the node to parse, and the node rejects both mistakes.
+ * Converts the name that the user typed for a new key into the key of a write's URL. `parseKey` is for
+ * browsing, and silently drops a tuple's final slash or rounds a large number. This function leaves such a
+ * tuple as text for the node to parse, and the node rejects both mistakes.
  *
- * @param {string} db @param {string} text @returns {Key}
+ * @param {string} db @param {string} text
+ * @throws {Error} if the key is probably not the one that the user meant
  */
-export function toTypedKey(db, text) {
+export function parseNewKey(db, text) {
   const key = parseKey(db, text);
   const json = tryParseJson(text);
-  if (Array.isArray(key)) return Array.isArray(json) ? text.trim() : text;
-  return typeof json === "string" ? json : key;
+  if (json === undefined && text !== text.trim()) {
+    const quoted = JSON.stringify(key);
+    throw new Error(`the key starts or ends with a space; remove the space, or write ${quoted}`);
+  }
+  if (typeof json === "string" && !json.isWellFormed()) {
+    throw new Error(`the key ${text} is not valid Unicode`);
+  }
+  if (hasPlainKeys(db)) return toParameter(key);
+  if (!Array.isArray(key)) throw new Error(`a key in database ${db} is a tuple, such as [${text}]`);
+  return { ...toParameter(key), .../^\s*\[|\/$/.test(text) && { text: text.trim() } };
+}
+
+/**
+ * The text that a new key in a folder starts with, and the position at which its name is to be typed.
+ * @param {Key} prefix
+ */
+export function startNewKey(prefix) {
+  const isPath = Array.isArray(prefix) &&
+    prefix.every((part) => typeof part === "string" && /^[^[{"/\s][^/\p{Cc}]*$/u.test(part));
+  const text = isPath
+    ? [...prefix, ""].join("/")
+    : formatKey(Array.isArray(prefix) ? [...prefix, ""] : prefix);
+  return { text, caret: isPath || text === prefix ? text.length : text.lastIndexOf('"') };
+}
+
+/**
+ * The key that a search in a folder names, if it is taken as the whole name.
+ * @param {Route} route @returns {Key}
+ */
+export function toSearchedKey({ db, prefix, search = "" }) {
+  const key = parseKey(db, search);
+  if (startsWith(key, prefix)) return key;
+  if (Array.isArray(prefix)) return Array.isArray(key) ? [...prefix, ...key] : key;
+  return Array.isArray(key) ? key : fromHex(toHex(prefix) + toHex(key));
 }
 
 /** @param {string} text */
@@ -126,10 +169,11 @@ export function toParameter(key) {
 }
 
 /**
- * @param {"kv" | "watch" | "history"} resource @param {Key} key @param {Record<string, unknown>} parameters
+ * @param {"kv" | "watch" | "history"} resource
+ * @param {ReturnType<typeof toParameter>} key
+ * @param {Record<string, unknown>} parameters
  */
-export function formatKeyPath(resource, key, parameters) {
-  const { text, key_encoding } = toParameter(key);
+export function formatKeyPath(resource, { text, key_encoding }, parameters) {
   return withQuery(`${resource}/${encodeURIComponent(text)}`, { ...parameters, key_encoding });
 }
 

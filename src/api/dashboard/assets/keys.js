@@ -4,12 +4,13 @@
  * @module
  */
 import { h } from "preact";
-import { useRef } from "preact/hooks";
 import { request, useLiveData, withQuery } from "./api.js";
 import { Editor } from "./editor.js";
+import { POLL_MS } from "./inventory.js";
 import { KeyDetails } from "./key_details.js";
 import { duration, pluralize, size } from "./format.js";
 import {
+  formatDatabase,
   formatKey,
   formatLink,
   formatRelative,
@@ -17,6 +18,7 @@ import {
   parseKey,
   startsWith,
   toParameter,
+  toSearchedKey,
 } from "./key_format.js";
 import { computeTtlMs } from "./values.js";
 import { button, loadingState, placeholder, readForm } from "./widgets.js";
@@ -24,7 +26,7 @@ import { button, loadingState, placeholder, readForm } from "./widgets.js";
 /** @import { Route } from "./key_format.js" */
 /** @import { App } from "./widgets.js" */
 
-/** @typedef {{ entries: Entry[], folders: Key[], cursor?: string, databases: Database[] }} Page */
+/** @typedef {{ entries: Entry[], folders: Key[], cursor?: string }} Page */
 
 const PAGE_ITEMS = 100;
 /**
@@ -35,10 +37,24 @@ const MAX_REQUESTS_PER_PAGE = 10;
 
 /** @param {App} app */
 export function Keys(app) {
+  const result = useLiveData("databases", {
+    load: (signal) => request("databases", { signal }),
+    pollMs: POLL_MS,
+    paused: app.paused,
+  });
+  return result.data ? h(Browser, { app, databases: result.data.databases }) : loadingState(app, result);
+}
+
+/** @param {{ app: App, databases: Database[] }} props */
+function Browser({ app, databases }) {
+  const reports = new Map(databases.map((report) => [report.db ?? "", report]));
   const scopes = app.identity.scopes?.map(({ db, prefix }) => ({ db: db ?? "", prefix }));
-  const route = app.query.size === 0 && scopes?.[0]
+  const linked = app.query.size === 0 && scopes?.[0]
     ? /** @type {Route} */ (scopes[0])
     : parseRoute(app.query);
+  // A value can be older than the history. Its own revision is then compacted, but the oldest one has it too.
+  const oldest = reports.get(linked.db)?.history?.compacted_revision ?? 0;
+  const route = { ...linked, revision: linked.revision && Math.max(linked.revision, oldest) };
   const { db, prefix, key, revision } = route;
   const listId = formatLink({ ...route, key: undefined });
   const result = useLiveData(listId, {
@@ -46,10 +62,6 @@ export function Keys(app) {
     watch: revision ? undefined : withQuery("watch", { ...selectRange(route), preview: 1 }),
     paused: app.paused,
   });
-  // Remember the last list of databases, so that it stays on screen while another folder loads.
-  const known = useRef(/** @type {Database[]} */ ([]));
-  const databases = known.current = result.data?.databases ?? known.current;
-  const reports = new Map(databases.map((report) => [report.db ?? "", report]));
   const roots = scopes ??
     [...new Set(["", ...reports.keys(), db])].map((db) => ({ db, prefix: parseKey(db, "") }));
   const root = roots.find((root) => root.db === db && startsWith(prefix, root.prefix));
@@ -63,6 +75,7 @@ export function Keys(app) {
     revision && h(
       "p",
       { class: "notice" },
+      revision !== linked.revision && `The history starts after revision ${linked.revision}. `,
       `You are viewing revision ${revision}, which is read-only. `,
       h("a", { href: formatLink({ ...route, revision: undefined }) }, "Return to the latest"),
     ),
@@ -76,11 +89,16 @@ export function Keys(app) {
           "div",
           { class: "toolbar" },
           breadcrumbs(route, root ?? route),
-          canWrite && button("New key", () => app.showDialog(h(Editor, { app, route }))),
+          canWrite &&
+            button(
+              "New key",
+              () => app.showDialog(h(Editor, { app, route, databases: [...reports.keys()] })),
+            ),
         ),
         searchForm(route, reports.get(db)),
         loadingState(app, result),
         result.data && listing(route, result.data, result.loadedMs),
+        result.data && reports.get(db)?.history && historyOffer(route, result.data),
       ),
       key
         ? h(KeyDetails, { app, route: { ...route, key }, canWrite })
@@ -113,7 +131,7 @@ async function loadPage(route, signal) {
   const { search, revision } = route;
   const parameters = { ...selectRange(route), search, at: revision, delimiter: !search && "/" };
   /** @type {Page} */
-  const page = { entries: [], folders: [], cursor: route.cursor, ...await request("databases", { signal }) };
+  const page = { entries: [], folders: [], cursor: route.cursor };
   for (let requests = 0, limit = PAGE_ITEMS; requests < MAX_REQUESTS_PER_PAGE && limit > 0; requests++) {
     const path = withQuery("kv", { ...parameters, limit, cursor: page.cursor });
     const { entries, folders, cursor } = await request(path, { signal });
@@ -128,7 +146,7 @@ async function loadPage(route, signal) {
 
 /** @param {Route} root a database, or one of the token's scopes */
 function formatRoot({ db, prefix }) {
-  return `${db || "Plain keys"}${listPrefixes(prefix).length === 0 ? "" : ` under ${formatKey(prefix)}`}`;
+  return `${formatDatabase(db)}${listPrefixes(prefix).length === 0 ? "" : ` under ${formatKey(prefix)}`}`;
 }
 
 /** @param {Route} root @param {Database | undefined} report @param {boolean} isCurrent */
@@ -188,6 +206,21 @@ function searchForm(route, report) {
       "aria-label": "Revision",
     }),
     h("button", { class: "quiet" }, "Search"),
+  );
+}
+
+/**
+ * A link to the history of the key that a search names, unless the search found that key.
+ * @param {Route} route @param {Page} page
+ */
+function historyOffer(route, { entries }) {
+  if (!route.search) return null;
+  const key = toSearchedKey(route);
+  return !entries.some((entry) => formatKey(entry.key) === formatKey(key)) && h(
+    "p",
+    { class: "aside" },
+    "Was it deleted? ",
+    h("a", { href: formatLink({ ...route, key }) }, "Open the history of ", h("code", null, formatKey(key))),
   );
 }
 

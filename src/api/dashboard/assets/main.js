@@ -12,9 +12,10 @@ import { Leases, Locks } from "./inventory.js";
 import { Queues } from "./queues.js";
 import { Keys } from "./keys.js";
 import { ClusterOverview } from "./overview.js";
-import { button, errorMessage, field, placeholder, readForm } from "./widgets.js";
+import { button, errorMessage, field, placeholder, readForm, SignedIn } from "./widgets.js";
 /** @import { ComponentChildren } from "preact" */
 /** @import { Identity, Overview } from "../api_types.ts" */
+/** @import { App } from "./widgets.js" */
 
 const POLL_MS = 1_000;
 /** How often the overview is polled while the tab is hidden, to keep the tab's title current. */
@@ -44,16 +45,30 @@ function Dashboard() {
     },
   });
   const authenticate = () => setAttempt(attempt + 1);
-  if (data !== undefined) return h(Console, { ...data, authenticate });
+  // The dialog is outside the console, so that its text outlasts a token that expires.
+  const [dialog, showDialog] = useState(/** @type {ComponentChildren} */ (null));
+  const [notification, notify] = useState("");
+  useEffect(() => {
+    const timer = setTimeout(notify, NOTIFICATION_MS, "");
+    return () => clearTimeout(timer);
+  }, [notification]);
   const needsToken = error?.status === 401;
   return [
-    h(Header, { status: "unknown", text: needsToken ? "Sign in" : error ? "Not connected" : "Connecting" }),
-    h("main", null, needsToken ? h(SignIn, { authenticate }) : errorMessage(error?.message)),
+    data !== undefined ? h(Console, { ...data, authenticate, showDialog, notify }) : [
+      h(Header, { status: "unknown", text: needsToken ? "Sign in" : error ? "Not connected" : "Connecting" }),
+      h(
+        "main",
+        null,
+        needsToken ? h(SignIn, { authenticate, hasDraft: dialog !== null }) : errorMessage(error?.message),
+      ),
+    ],
+    h(SignedIn.Provider, { value: data !== undefined }, dialog),
+    h("p", { class: "notification", role: "status" }, notification || null),
   ];
 }
 
-/** @param {{ authenticate: () => void }} props */
-function SignIn({ authenticate }) {
+/** @param {{ authenticate: () => void, hasDraft: boolean }} props */
+function SignIn({ authenticate, hasDraft }) {
   const [wasRejected] = useState(hasToken);
   useLayoutEffect(() => {
     storeToken(null);
@@ -74,6 +89,7 @@ function SignIn({ authenticate }) {
     ),
     field("Access token", { name: "token", type: "password", required: true, "aria-invalid": wasRejected }),
     wasRejected && errorMessage("This token is not valid. It may be mistyped, expired or revoked."),
+    hasDraft && h("p", { class: "notice" }, "What you typed is not saved yet. Sign in to continue with it."),
     h("button", null, "Sign in"),
   );
 }
@@ -95,11 +111,11 @@ function Header({ status, text, cluster, children }) {
   );
 }
 
-/** @param {{ identity: Identity, hasStore: boolean, authenticate: () => void }} props */
-function Console({ identity, hasStore, authenticate }) {
+/**
+ * @param {Pick<App, "identity" | "hasStore" | "showDialog" | "notify"> & { authenticate: () => void }} props
+ */
+function Console({ identity, hasStore, authenticate, showDialog, notify }) {
   const hash = useEventValue(globalThis, "hashchange", () => location.hash);
-  const [dialog, showDialog] = useState(/** @type {ComponentChildren} */ (null));
-  const [notification, notify] = useState("");
   const { data: overview, error, loadedMs = 0 } = useLiveData("overview", {
     /** @returns {Promise<Overview>} */
     load: (signal) => request("overview", { signal, timeoutMs: POLL_TIMEOUT_MS }),
@@ -109,10 +125,6 @@ function Console({ identity, hasStore, authenticate }) {
   useEffect(() => {
     if (error?.status === 401) authenticate();
   }, [error]);
-  useEffect(() => {
-    const timer = setTimeout(notify, NOTIFICATION_MS, "");
-    return () => clearTimeout(timer);
-  }, [notification]);
 
   const view = hasStore && VIEWS.find(({ path }) => path === hash.split("?")[0]) || OVERVIEW;
   const query = new URLSearchParams(hash.slice(view.path.length));
@@ -137,8 +149,6 @@ function Console({ identity, hasStore, authenticate }) {
         ? h(view.View, { identity, hasStore, overview, query, paused, showDialog, notify })
         : placeholder("Loading…"),
     ),
-    dialog,
-    h("p", { class: "notification", role: "status" }, notification || null),
   ];
 }
 

@@ -24,7 +24,10 @@ export function nodeTable(app) {
   const isAdmin = app.identity.role === "admin";
   const rows = table(app.overview.nodes, ({ node }) => node, {
     Node: ({ node, host, client_port }) => detailed(`Node ${node}`, `${host}:${client_port}`),
-    Role: (node) => h("span", { class: `badge ${displayRole(node)}` }, displayRole(node)),
+    Role: (node) => {
+      const role = displayRole(node, app.overview.leader);
+      return h("span", { class: `badge ${role}` }, role);
+    },
     Log: ({ report, unreachable_reason }) =>
       report === null ? h("span", { class: "error" }, unreachable_reason) : [
         strip(report, range),

@@ -29,7 +29,7 @@ export function Ring({ overview }) {
     animateMessages(messages.current, previous.current, overview);
     previous.current = overview;
   }, [overview]);
-  const { nodes, term } = overview;
+  const { nodes, term, leader } = overview;
   const centres = layOut(nodes);
   const heights = [...centres.values()].map(({ y }) => y);
   const top = Math.min(...heights) - NODE_MARGIN;
@@ -56,7 +56,9 @@ export function Ring({ overview }) {
     h(
       "g",
       { key: "nodes" },
-      ...nodes.map((node) => disc(node, centres.get(node.node) ?? CENTRE, nodes.length)),
+      ...nodes.map((node) =>
+        disc(node, displayRole(node, leader), centres.get(node.node) ?? CENTRE, nodes.length)
+      ),
     ),
   );
 }
@@ -70,9 +72,8 @@ function layOut(nodes) {
   }));
 }
 
-/** @param {NodeOverview} node @param {Point} centre @param {number} count */
-function disc(node, { x, y }, count) {
-  const role = displayRole(node);
+/** @param {NodeOverview} node @param {string} role @param {Point} centre @param {number} count */
+function disc(node, role, { x, y }, count) {
   const r = (role === "leader" ? 43 : 35) * (count > 7 ? 0.7 : 1);
   // Put labels on the outside, away from the links.
   const isAbove = count > 1 && y < CENTRE.y;
@@ -157,7 +158,7 @@ function pointAt([a, c, b], t) {
 
 /** @param {Overview} overview */
 function describeCluster({ nodes, leader, term, broken_links }) {
-  const each = nodes.map((node) => `node ${node.node} is ${displayRole(node)}`);
+  const each = nodes.map((node) => `node ${node.node} is ${displayRole(node, leader)}`);
   const broken = broken_links.map(({ node, to }) => `node ${node} has no contact with node ${to}`);
   return [`Term ${term}`, leader === null ? "no leader" : `node ${leader} is the leader`, ...each, ...broken]
     .join(

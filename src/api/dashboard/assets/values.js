@@ -5,9 +5,9 @@
  */
 import { h } from "preact";
 import { useMemo } from "preact/hooks";
-import { ApiError, JsonText, request } from "./api.js";
-import { count } from "./format.js";
-import { formatKeyPath, hasPlainKeys, toHex, tryParseJson } from "./key_format.js";
+import { ApiError, request } from "./api.js";
+import { count, duration } from "./format.js";
+import { formatKeyPath, hasPlainKeys, toHex, toParameter, tryParseJson } from "./key_format.js";
 /** @import { Entry, Key } from "../api_types.ts" */
 
 const MAX_SHOWN_LENGTH = 100_000;
@@ -20,30 +20,53 @@ const MAX_INDENT = 20;
 const CONTROL_CHARACTER = /[^\P{Cc}\n\t]/u;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g;
 
-const removeSpaces = (/** @type {string} */ text) => text.replaceAll(/\s/g, "");
+/** @typedef {{ as: string, body: string | Uint8Array<ArrayBuffer> }} Upload a value as the body of a put */
 
 /**
- * The value types that the editor offers, by display name. Each function converts the editor's text into the
- * fields of a write.
- * @satisfies {Record<string, (text: string, db: string) => object>}
+ * The value types that the editor offers, by display name. Each function converts the editor's text.
+ * @satisfies {Record<string, (text: string, db: string) => Upload>}
  */
 export const VALUE_TYPES = {
-  "Text (UTF-8 bytes)": (value) => ({ value }),
-  "Binary (hex)": (text) => ({ value: { hex: removeSpaces(text) } }),
+  "Text (UTF-8 bytes)": (text) => ({ as: "bytes", body: text }),
+  "Binary (hex)": (text) => ({ as: "bytes", body: parseHex(text) }),
+  // The text is not reserialized, which would round a 64-bit id before the node could reject it. Indentation
+  // is removed where it is not stored, so that it does not count towards the size limit.
   "JSON": (text, db) => {
-    const json = new JsonText(text);
-    return hasPlainKeys(db) ? { value: json.text } : { json };
+    JSON.parse(text);
+    return hasPlainKeys(db)
+      ? { as: "bytes", body: text }
+      : { as: "json", body: text.match(JSON_TOKEN)?.join("") ?? "" };
   },
-  "64-bit counter": (text) => ({ u64: text.trim() }),
-  "Deno KV value (V8, hex)": (text) => ({ v8: removeSpaces(text) }),
+  "64-bit counter": (text) => ({ as: "u64", body: text }),
+  "Deno KV value (V8, hex)": (text) => ({ as: "v8", body: parseHex(text) }),
 };
 
+/** @param {string} text pairs of hex digits, with any spacing */
+function parseHex(text) {
+  const digits = text.replaceAll(/\s/g, "");
+  const [wrong] = digits.match(/[^0-9a-f]/iu) ?? [];
+  if (wrong) throw new Error(`"${wrong}" is not a hex digit; use 0-9 and a-f, or choose another type`);
+  if (digits.length % 2 === 1) {
+    throw new Error(
+      `the value has an odd number of hex digits (${count(digits.length)}); each byte needs two`,
+    );
+  }
+  return Uint8Array.fromHex(digits);
+}
+
+/** An entry's value exactly as it is stored. @param {Entry} entry @returns {Upload} */
+export function toUpload({ value = "", u64, v8 }) {
+  if (u64 !== undefined) return { as: "u64", body: u64 };
+  if (v8 !== undefined) return { as: "v8", body: Uint8Array.fromHex(v8) };
+  return { as: "bytes", body: typeof value === "string" ? value : Uint8Array.fromHex(value.hex) };
+}
+
 /** @param {Entry} entry @returns {{ type: keyof typeof VALUE_TYPES, text: string }} */
-export function toEditable({ value, json, u64, v8 }) {
+export function toEditable({ value = "", json, u64, v8 }) {
   const groupBytes = (/** @type {string} */ hex) => hex.replaceAll(/..(?!$)/g, "$& ");
   if (u64 !== undefined) return { type: "64-bit counter", text: u64 };
+  if (json !== undefined) return { type: "JSON", text: JSON.stringify(json, null, 2) };
   if (v8 !== undefined) return { type: "Deno KV value (V8, hex)", text: groupBytes(v8) };
-  if (value === undefined) return { type: "JSON", text: JSON.stringify(json, null, 2) };
   if (typeof value === "string" && !CONTROL_CHARACTER.test(value)) {
     return { type: "Text (UTF-8 bytes)", text: value };
   }
@@ -56,10 +79,14 @@ export function toEditable({ value, json, u64, v8 }) {
  */
 export async function readEntry({ db, key, revision }, signal) {
   const read = (preview = 0) =>
-    request(formatKeyPath("kv", key, { db, at: revision, preview, format: "entry" }), { signal });
+    request(
+      formatKeyPath("kv", toParameter(key), { db, at: revision, preview, format: "entry", with_v8: true }),
+      { signal },
+    );
   try {
     const entry = await read();
-    return entry.v8 === undefined ? entry : { ...entry, preview: (await read(PREVIEW_LENGTH)).preview };
+    const isOpaque = entry.v8 !== undefined && entry.json === undefined;
+    return isOpaque ? { ...entry, preview: (await read(PREVIEW_LENGTH)).preview } : entry;
   } catch (error) {
     if (error instanceof ApiError && error.status === 404) return null;
     throw error;
@@ -76,6 +103,15 @@ export function computeTtlMs({ ttl_ms, expires_at }, loadedMs = Date.now()) {
     0,
     Math.min(loadedMs + (ttl_ms ?? Infinity), expires_at ? Date.parse(expires_at) : Infinity) - Date.now(),
   );
+}
+
+/**
+ * When an entry expires: "never", "within 5 min" or "with lease 7".
+ * @param {Entry} entry @param {number} [loadedMs] as for `computeTtlMs`
+ */
+export function formatExpiry(entry, loadedMs) {
+  const ttlMs = computeTtlMs(entry, loadedMs);
+  return entry.lease ? `with lease ${entry.lease}` : ttlMs < Infinity ? `within ${duration(ttlMs)}` : "never";
 }
 
 /** @param {{ entry: Entry }} props */

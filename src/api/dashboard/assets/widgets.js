@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { h } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { createContext, h } from "preact";
+import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "./api.js";
 /** @import { ComponentChildren } from "preact" */
 /** @import { Identity, Overview } from "../api_types.ts" */
@@ -26,6 +26,9 @@ import { ApiError } from "./api.js";
  * @property {(fields: Record<string, string>) => Promise<string | undefined>} run resolves to a success
  *   message, or to undefined after a conflict, which keeps the dialog open
  */
+
+/** Whether the user is signed in. While they are not, a dialog with typed text waits out of sight. */
+export const SignedIn = createContext(true);
 
 /** @param {string} name @param {string} title @param {ComponentChildren[]} children */
 export function card(name, title, ...children) {
@@ -115,16 +118,40 @@ export function actionButton(app, action, text, ...more) {
   return button(action.label, show, action.destructive);
 }
 
-/** @param {Action & { app: App, children?: ComponentChildren }} props */
+/**
+ * A modal form that runs an action. It never discards typed text without asking.
+ * @param {Action & { app: App, children?: ComponentChildren }} props
+ */
 export function ActionDialog({ app, title, label, destructive, run, children }) {
   const ref = useRef(/** @type {HTMLDialogElement | null} */ (null));
+  const hasDraft = useRef(false);
+  const isSignedIn = useContext(SignedIn);
   const [{ isBusy, failure }, setState] = useState({ isBusy: false, failure: "" });
-  useLayoutEffect(() => ref.current?.showModal(), []);
-  // Move the focus to Cancel if the action is destructive. When a conflict turns Save into Overwrite,
-  // pressing Enter again must not confirm the overwrite.
   useLayoutEffect(() => {
-    if (destructive) ref.current?.querySelector("button")?.focus();
-  }, [label]);
+    if (!isSignedIn) return ref.current?.close();
+    ref.current?.showModal();
+    if (destructive && !hasDraft.current) ref.current?.querySelector("button")?.focus();
+  }, [isSignedIn]);
+  // After an unsuccessful attempt, move the focus to the reason. That scrolls it into view, and a second
+  // Enter neither confirms an overwrite nor cancels.
+  useLayoutEffect(() => {
+    const reason = [...ref.current?.querySelectorAll("[role=alert]") ?? []].at(-1);
+    if (isBusy || !(reason instanceof HTMLElement)) return;
+    reason.tabIndex = -1;
+    reason.focus();
+  }, [isBusy]);
+  useLayoutEffect(() => {
+    const askFirst = (/** @type {Event} */ event) => hasDraft.current && event.preventDefault();
+    addEventListener("beforeunload", askFirst);
+    return () => removeEventListener("beforeunload", askFirst);
+  }, []);
+  // Ask once the dialog has closed, because a page cannot prevent a second Escape from closing it.
+  const onClose = () => {
+    if (!hasDraft.current) return app.showDialog(null);
+    if (!isSignedIn || ref.current?.open) return;
+    if (confirm("Discard what you have typed?")) app.showDialog(null);
+    else ref.current?.showModal();
+  };
   // Ignore the second click of a double click, which could confirm Overwrite just after it has replaced Save.
   const onClick = (/** @type {MouseEvent} */ event) => event.detail > 1 && event.preventDefault();
   const close = () => ref.current?.close();
@@ -135,21 +162,23 @@ export function ActionDialog({ app, title, label, destructive, run, children }) 
     setState({ isBusy: true, failure: "" });
     try {
       const message = await run(fields);
-      if (message === undefined && ref.current?.open) return setState({ isBusy: false, failure: "" });
+      if (message === undefined && ref.current) return setState({ isBusy: false, failure: "" });
+      hasDraft.current = false;
       close();
+      if (ref.current) app.showDialog(null);
       app.notify(message ?? "Conflict: nothing was written.");
     } catch (error) {
       const failure = formatFailure(/** @type {Error} */ (error));
-      if (ref.current?.open) setState({ isBusy: false, failure });
+      if (ref.current) setState({ isBusy: false, failure });
       else app.notify(failure);
     }
   };
   return h(
     "dialog",
-    { ref, "aria-label": title, onClose: () => app.showDialog(null) },
+    { ref, "aria-label": title, onClose },
     h(
       "form",
-      { onSubmit },
+      { onSubmit, onInput: () => hasDraft.current = true },
       h("h2", null, title),
       children,
       errorMessage(failure),
