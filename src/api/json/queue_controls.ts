@@ -47,7 +47,11 @@ const SETTINGS = {
   ),
 };
 const OK = jsonContent(object({ ok: BOOLEAN }));
-const WRITE = { ...QUEUE_WRITE, parameters: ["queue", "db", "Idempotency-Key"], response: OK } as const;
+const WRITE = {
+  ...QUEUE_WRITE,
+  parameters: ["queue", "db", "key_encoding", "Idempotency-Key"],
+  response: OK,
+} as const;
 
 export const QUEUE_CONTROL_OPERATIONS: readonly Operation[] = [
   createPauseChange("pause", "Stop all workers from claiming jobs"),
@@ -70,7 +74,7 @@ export const QUEUE_CONTROL_OPERATIONS: readonly Operation[] = [
     path: "/v1/queues/{queue}/settings",
     summary: "Read a queue's settings, and whether it is paused",
     role: "read",
-    parameters: ["queue", "db"],
+    parameters: ["queue", "db", "key_encoding"],
     response: jsonContent(object({ ...SETTINGS, group_concurrency: LIMIT, is_paused: BOOLEAN })),
     handle: async (request) => jsonReply(settingsToJson(await openQueue(request).settings())),
   },
@@ -80,7 +84,7 @@ export const QUEUE_CONTROL_OPERATIONS: readonly Operation[] = [
     path: "/v1/queues/{queue}/groups",
     summary: "List the groups with the most jobs, largest first",
     role: "read",
-    parameters: ["queue", "db", "blocked", "limit"],
+    parameters: ["queue", "db", "key_encoding", "blocked", "limit"],
     response: jsonContent(object({
       groups: array(object({
         name: STRING,

@@ -8,10 +8,14 @@ import type { Sliced } from "../../encodings/mod.ts";
 import type { JsonObject } from "../../formats/mod.ts";
 import type { ApiRequest } from "./request.ts";
 
-export const QUEUE_WRITE = { method: "POST", role: "write", parameters: ["queue", "db"] } as const;
+export const QUEUE_WRITE = {
+  method: "POST",
+  role: "write",
+  parameters: ["queue", "db", "key_encoding"],
+} as const;
 
 export function openQueue(request: ApiRequest, store = request.writer): QueueCalls {
-  return createQueueCalls(store, request.database, request.text("queue") ?? "");
+  return createQueueCalls(store, request.database, request.queue);
 }
 
 /**

@@ -512,3 +512,28 @@ browserTest(
     assertEquals((await orders.stats()).ready, 1);
   },
 );
+
+browserTest(
+  "a queue named .. opens, wraps a job's error, and updates right after an action",
+  async (browser) => {
+    await using cluster = await ApiCluster.start();
+    await using client = await connect({ servers: cluster.servers, token: "admin-token", timeoutMs: 20_000 });
+    const queue = client.queue("..");
+    await queue.enqueue("job", { backoffScheduleMs: [] });
+    void queue.listen(() => Promise.reject(new Error("too long ".repeat(40))), { onError() {} });
+    await eventually("a failed job", WAIT_TIMEOUT_MS, async () => (await queue.stats()).failed === 1);
+    const page = await openDashboard(browser, cluster);
+    // The queue is polled every 2 s. Without that timer, only the action can update the list.
+    await page.evaluate(
+      "{ const set = setTimeout; setTimeout = (run, ms, ...args) => ms !== 2000 && set(run, ms, ...args); }",
+    );
+    await signIn(page, "admin-token");
+    await follow(page, ".. (1)");
+    await page.locator("td summary").click();
+    assertEquals(await page.locator("td pre").evaluate((error) => error.scrollWidth - error.clientWidth), 0);
+    await checkScreens(page, "long-error");
+    await press(page, "Delete");
+    await confirm(page, "Delete");
+    await waitForText(page, "Queue ..", "No failed messages");
+  },
+);

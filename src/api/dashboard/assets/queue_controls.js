@@ -6,6 +6,7 @@
 import { h } from "preact";
 import { request, withQuery } from "./api.js";
 import { count, duration, pluralize } from "./format.js";
+import { toHex } from "./key_format.js";
 import { actionButton, field, table } from "./widgets.js";
 /** @import { Queue, QueueGroup, QueueSettings } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
@@ -25,7 +26,8 @@ export function linkTo({ db, name, group }, state, cursor) {
 
 /** @param {QueueName} queue @param {string} operation */
 export function apiPath({ db, name }, operation, parameters = {}) {
-  return withQuery(`queues/${encodeURIComponent(name)}/${operation}`, { db, ...parameters });
+  // In hex, because a browser would remove a name such as ".." from the path.
+  return withQuery(`queues/${toHex(name)}/${operation}`, { db, key_encoding: "hex", ...parameters });
 }
 
 /** @param {QueueName} queue @param {string} operation @param {object} json */
