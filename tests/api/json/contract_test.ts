@@ -101,9 +101,12 @@ slowTest("the server and its OpenAPI document agree", async () => {
     headers: { ...once.headers, "If-Match": "*" },
   });
   await call(422, "PUT /v1/kv/a", once);
+  for (const expiry of ["keep_expiry", "expires_at=2099-01-01T00:00:00Z"]) {
+    await call(412, `PUT /v1/kv/a?${expiry}`, { headers: { "If-None-Match": "*" } });
+  }
   await call(413, "PUT /v1/kv/a", { body: new Uint8Array(1536 * 1024 + 1) });
   assertEquals(await call(200, "GET /v1/kv/61?key_encoding=hex"), "x");
-  assert((await call(200, "GET /v1/kv/a?format=entry")).ttl_ms > 0);
+  assert((await call(200, "GET /v1/kv/a?format=entry&with_v8")).ttl_ms > 0);
   await call(304, "GET /v1/kv/a", { headers: { "If-None-Match": `"other", W/"${version}"` } });
   await call(412, "GET /v1/kv/a", { headers: { "If-Match": `"${first}"` } });
   await call(404, "GET /v1/kv/b");
@@ -172,14 +175,18 @@ slowTest("the server and its OpenAPI document agree", async () => {
   await client.queue("mail").enqueue(1);
   assertEquals((await call(200, "GET /v1/queues?cursor=")).queues[0].ready, 1);
   const post = (status: number, action: string, json: object, key: string = crypto.randomUUID()) =>
-    call(status, `POST /v1/queues/a/b/${action}?db=d`, { json, headers: { "Idempotency-Key": key } });
+    call(status, `POST /v1/queues/612f62/${action}?db=d&key_encoding=hex`, {
+      json,
+      headers: { "Idempotency-Key": key },
+    });
   const job = { json: { n: 1 }, backoff_schedule_ms: [], keys_if_undelivered: [["dead"]] };
   const { id } = await post(200, "messages", job, "job");
   assertEquals(await post(200, "messages", job, "job"), { id, is_duplicate: false });
   await post(422, "messages", { json: 2 }, "job");
   for (const action of ["release", "postpone", "fail", "acknowledge"]) {
     const { receipt, ...message } =
-      (await call(200, "POST /v1/queues/a/b/claim?db=d", { json: { ttl_ms: 60_000 } })).message;
+      (await call(200, "POST /v1/queues/612f62/claim?db=d&key_encoding=hex", { json: { ttl_ms: 60_000 } }))
+        .message;
     assertEquals(message, { id, group: null, priority: 0, attempt: 1, suspect: false, json: job.json });
     for (const status of [200, 409]) {
       for (const each of ["extend", action]) {
@@ -188,17 +195,21 @@ slowTest("the server and its OpenAPI document agree", async () => {
     }
     const { messages } = await call(
       200,
-      "GET /v1/queues/a/b/messages?db=d&state=failed&limit=1&cursor=&preview=9&reverse",
+      "GET /v1/queues/612f62/messages?db=d&key_encoding=hex&state=failed&limit=1&cursor=&preview=9&reverse",
     );
     assertEquals(messages.length, Number(action === "fail"));
-    await call(action === "acknowledge" ? 404 : 200, `GET /v1/queues/a/b/messages/${id}?db=d&full_preview`);
+    await call(
+      action === "acknowledge" ? 404 : 200,
+      `GET /v1/queues/612f62/messages/${id}?db=d&key_encoding=hex&full_preview`,
+    );
     await post(action === "fail" || action === "postpone" ? 200 : 404, "retry", { id });
   }
   await post(404, "cancel", { id });
   await post(200, "cancel", { id: (await post(200, "messages", job)).id });
   await post(200, "messages", { value: "later", delay_ms: 600_000 });
   assertEquals((await call(200, "GET /v1/queues/a%2Fb/stats?db=d")).delayed, 1);
-  assertEquals((await call(200, "GET /v1/queues/a%2Fb/activity?db=d")).minutes.length, 60);
+  assertEquals((await call(200, "GET /v1/queues/612f62/stats?db=d&key_encoding=hex")).delayed, 1);
+  assertEquals((await call(200, "GET /v1/queues/612f62/activity?db=d&key_encoding=hex")).minutes.length, 60);
   const controlled = { json: 1, group: "g", priority: 2, deduplication: { id: "x", until: "started" } };
   const original = await post(200, "messages", controlled);
   assertEquals(await post(200, "messages", controlled), { id: original.id, is_duplicate: true });
@@ -210,24 +221,41 @@ slowTest("the server and its OpenAPI document agree", async () => {
   };
   await post(200, "configure", settings);
   for (const action of ["pause", "resume"]) {
-    await call(200, `POST /v1/queues/a/b/${action}?db=d`, { headers: { "Idempotency-Key": action } });
-    assertEquals(await call(200, "GET /v1/queues/a/b/settings?db=d"), {
+    await call(200, `POST /v1/queues/612f62/${action}?db=d&key_encoding=hex`, {
+      headers: { "Idempotency-Key": action },
+    });
+    assertEquals(await call(200, "GET /v1/queues/612f62/settings?db=d&key_encoding=hex"), {
       ...settings,
       is_paused: action === "pause",
     });
   }
-  assertEquals((await call(200, "GET /v1/queues/a/b/groups?db=d&blocked=false&limit=1")).groups[0].name, "g");
+  assertEquals(
+    (await call(200, "GET /v1/queues/612f62/groups?db=d&key_encoding=hex&blocked=false&limit=1")).groups[0]
+      .name,
+    "g",
+  );
   await post(200, "messages", { json: 2, group: "g" });
-  const page = await call(200, "GET /v1/queues/a/b/messages?db=d&state=ready&group=g&limit=1");
-  const rest = await call(200, `GET /v1/queues/a/b/messages?db=d&state=ready&group=g&cursor=${page.cursor}`);
+  const page = await call(
+    200,
+    "GET /v1/queues/612f62/messages?db=d&key_encoding=hex&state=ready&group=g&limit=1",
+  );
+  const rest = await call(
+    200,
+    `GET /v1/queues/612f62/messages?db=d&key_encoding=hex&state=ready&group=g&cursor=${page.cursor}`,
+  );
   assertEquals([...page.messages, ...rest.messages].map(({ json, priority }) => [json, priority]), [[1, 2], [
     2,
     0,
   ]]);
-  assertEquals(await call(200, "POST /v1/queues/a/b/purge?db=d", { json: { state: "all", group: "g" } }), {
-    count: 2,
-  });
-  assertEquals(await call(200, "POST /v1/queues/a/b/retry-all?db=d"), { count: 0 });
+  assertEquals(
+    await call(200, "POST /v1/queues/612f62/purge?db=d&key_encoding=hex", {
+      json: { state: "all", group: "g" },
+    }),
+    {
+      count: 2,
+    },
+  );
+  assertEquals(await call(200, "POST /v1/queues/612f62/retry-all?db=d&key_encoding=hex"), { count: 0 });
   assertEquals(await call(200, "POST /v1/queues/a/b/purge?db=d", { json: { state: "delayed" } }), {
     count: 1,
   });
