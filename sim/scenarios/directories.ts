@@ -282,7 +282,7 @@ export const DIRECTORY_SCENARIOS = [
     preVotes.stop();
     other.stop();
     c.restart(...c.nodes);
-    c.until("node 1 has rejoined", () => c.role(1) === "follower");
+    c.until("all nodes have rejoined", () => c.nodes.every((node) => c.role(node) === "follower"));
     late.release();
     c.advance(5);
     entries.stop();

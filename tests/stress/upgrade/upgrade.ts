@@ -175,8 +175,12 @@ class Nodes {
     await node.terminate();
     await Deno.remove(`${this.#cluster.dataDirectory}/${id}`, { recursive: true });
     using client = this.#cluster.client({ servers: [this.#cluster.servers[leader - 1]!] });
-    for (let n = 0; n < 4; n++) await client.put("filler", new Uint8Array(STORAGE.snapshotAfterBytes));
-    await client.snapshot();
+    // For a while, the leader keeps the entries that the stopped node lacks.
+    await eventually(`node ${leader} to drop the start of its log`, TIMEOUT_MS, async () => {
+      await client.put("filler", new Uint8Array(STORAGE.segmentBytes));
+      await client.snapshot();
+      return (await client.status()).firstLogIndex > 1;
+    });
     await node.start();
     const isInstalled = () => node.countLogged({ event: "snapshot_installed" }) > 0;
     await eventually(`node ${id} to install a snapshot`, TIMEOUT_MS, isInstalled);
