@@ -120,6 +120,7 @@ export function Faults(view) {
         frame.bug ?? "off",
         [["off", "none"], ...bugs],
         (name) => player.perform(`bug ${name}`),
+        player.hasEnded,
       ),
     ),
   );

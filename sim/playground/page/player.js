@@ -127,7 +127,8 @@ export class Player {
   /** Pauses at the wrong decision that caused a violation. @param {Violation} violation */
   async seekCause(violation) {
     this.seek(this.nowMs);
-    if (this.#isLoading) return; // this request would supersede a recording
+    // This request would supersede a recording.
+    while (this.#isLoading) await new Promise(requestAnimationFrame);
     const decisionsMs = this.recording && findDecisions(this.recording, violation);
     this.seek(await this.#request({ violation, decisionsMs }));
   }

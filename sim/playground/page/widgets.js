@@ -43,12 +43,12 @@ export function button(label, onClick, { disabled, ...props } = {}) {
  * @param {readonly (readonly [T, string])[]} options
  * @param {(value: T) => void} onChange
  */
-export function dropdown(label, value, options, onChange) {
+export function dropdown(label, value, options, onChange, disabled = false) {
   /** @param {{ currentTarget: HTMLSelectElement }} event */
   const onInput = ({ currentTarget }) => onChange(options[currentTarget.selectedIndex]?.[0] ?? value);
   return h(
     "select",
-    { "aria-label": label, value, onInput },
+    { "aria-label": label, value, onInput, disabled },
     options.map(([value, text]) => h("option", { value }, text)),
   );
 }

@@ -39,7 +39,7 @@ keysTest(
   "a deleted key is found and restored, although its value is older than the history",
   async (page, client, cluster) => {
     const etcd = client.database("etcd");
-    for (const key of ["app/config", "a", "b"]) await etcd.put(key, "original");
+    for (const key of ["app/config", "a", "b", "c"]) await etcd.put(key, "original");
     await cluster.json("POST /v3/kv/compaction", { json: { revision: (await etcd.get("b"))?.modRevision } });
     await etcd.put("app/config", "newer");
     await etcd.delete("app/config");
@@ -52,6 +52,11 @@ keysTest(
     assertMatch(await page.locator(".history").innerText(), /deleted\s+latest[^]*newer[^]*original/);
     assertMatch(await page.locator(".history [aria-current=true]").innerText(), /original/);
     await checkScreens(page, "past-revision");
+    await page.getByRole("searchbox").fill("typed");
+    const revision = Number((await etcd.history.status())?.compactedRevision);
+    await cluster.json("POST /v3/kv/compaction", { json: { revision: revision + 1 } });
+    await page.getByText(`viewing revision ${revision + 1},`).waitFor();
+    assertEquals(await page.getByRole("searchbox").inputValue(), "typed");
     await press(page, "Restore this value");
     await confirm(page, "Restore");
     assertEquals((await etcd.get("app/config"))?.text, "original");
@@ -100,6 +105,47 @@ keysTest("an edit keeps the key's lease or expiry, unless the operator changes i
   assertEquals([(await client.get("key"))?.text, (await client.get("key"))?.ttlMs], ["7th", undefined]);
 });
 
+keysTest("a key that vanishes during an edit gets the expiry that it last had", async (page, client) => {
+  const expiresAt = new Date("2100-01-01T00:00:00Z");
+  await client.put("key", "1st", { ttlMs: 600_000 });
+  await open(page, "key=key");
+  await edit(page, client, "key", "mine");
+  await client.put("key", "2nd", { expiresAt });
+  await press(page, "Save");
+  await waitForAlert(page, "2nd");
+  await client.delete("key");
+  await press(page, "Overwrite");
+  await page.getByText("created again and expires at 2100").waitFor();
+  await confirm(page, "Overwrite");
+  assertEquals((await client.get("key"))?.expiresAt, expiresAt);
+});
+
+keysTest(
+  "a save that a proxy resends succeeds, and the text cannot change meanwhile",
+  async (page, client) => {
+    await client.put("key", "a\r\n");
+    await open(page, "key=key");
+    await waitForText(page, "Selected key", "61 0d 0a");
+    await press(page, "Edit");
+    await page.getByLabel("Type").selectOption("Text (UTF-8 bytes)");
+    await press(page, "Save");
+    await waitForAlert(page, "does not convert");
+
+    let typed = "";
+    await page.route((url) => url.pathname.includes("/kv/"), async (route) => {
+      if (route.request().method() !== "PUT") return await route.continue();
+      await page.getByRole("button", { name: "Working" }).waitFor();
+      await page.locator("textarea").pressSequentially(" more");
+      typed = await page.locator("textarea").inputValue();
+      await route.fetch();
+      await route.continue();
+    });
+    await page.locator("textarea").fill("b");
+    await confirm(page, "Save");
+    assertEquals([typed, (await client.get("key"))?.text], ["b", "b"]);
+  },
+);
+
 keysTest("a new key gets the name and the database that the operator typed", async (page, client) => {
   const tuples = client.database("default");
   for (
@@ -127,6 +173,7 @@ keysTest("a new key gets the name and the database that the operator typed", asy
     const [key, db, problem] of [
       ["shop/", "", "no name"],
       ["shop/a ", "", "ends with a space"],
+      ['{"hex":"ff2fprice"}', "", "pairs of hex digits"],
       ["shop/a", "orders ", '"orders " would look like another'],
       ["shop/a", "Plain keys", '"Plain keys" would look like another'],
     ] as const

@@ -330,7 +330,8 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   }
 
   // A conflict is reported even if the dialog was closed in the meantime.
-  await tuples.put(key, "expiring", { expiresAt: new Date(Date.now() + 3_600_000) });
+  const expiresAt = new Date(Date.now() + 3_600_000);
+  await tuples.put(key, "expiring", { expiresAt });
   const closed = Promise.withResolvers<void>();
   await page.route(/v1\/kv\/.*as=json/, (route) => closed.promise.then(() => route.continue()));
   await dialog.locator("textarea").fill("2");
@@ -350,7 +351,7 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   await dialog.locator("textarea").fill("3");
   await confirm(page, "Overwrite");
   const saved = await tuples.get(key);
-  assertEquals([saved?.data, saved?.expiresAt, saved?.ttlMs !== undefined], [3, undefined, true]);
+  assertEquals([saved?.data, saved?.expiresAt], [3, expiresAt]);
 
   await press(page, "New key");
   await dialog.locator("textarea").fill("1");

@@ -278,7 +278,7 @@ function playgroundTest(
 playgroundTest("each violation stops playback and leads to its own cause", async (page, open) => {
   await open(
     "lesson=sandbox&do=901+bug+commits-on-one&do=902+put+1+x+1&do=1454+bug+reads-without-quorum" +
-      "&do=1626+partition+1&do=1627+pause+1&do=2437+put+4+x+2&do=2613+resume+1&do=2614+get+1+x&t=2700",
+      "&do=1626+partition+1&do=1627+pause+1&do=2437+put+4+x+2&do=2613+resume+1&do=2614+get+1+x&t=2674",
   );
   await button(page, "Go back to the cause").click();
   await see(page, ".alarm", "readConfirmed returned true");

@@ -5,7 +5,7 @@
  * @module
  */
 import { h } from "preact";
-import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError, request } from "./api.js";
 import {
   formatDatabase,
@@ -53,7 +53,11 @@ function useConditionalWrite(entry) {
     try {
       await request(formatKeyPath("kv", keyInUrl, { db, ...parameters }), {
         method: put ? "PUT" : "DELETE",
-        headers: current ? { "if-match": `"${current.version}"` } : { "if-none-match": "*" },
+        headers: {
+          ...current ? { "if-match": `"${current.version}"` } : { "if-none-match": "*" },
+          // A proxy may resend the request, which would then fail its own condition.
+          "idempotency-key": crypto.getRandomValues(new Uint32Array(4)).join("-"),
+        },
         body,
       });
       return true;
@@ -163,14 +167,16 @@ export function RestoreDialog({ app, route, entry, latest }) {
 
 /**
  * Hook for the editor's expiry fields. Until the user changes them, they show the stored key's expiry, and a
- * save keeps it. If the key has disappeared, a save gives it the TTL that the fields show.
+ * save keeps it. If the key has disappeared, a save gives it the expiry that it was last seen with, and says
+ * so.
  *
  * @param {Entry | undefined} entry the key as it was opened, at the Unix time `loadedMs`
  * @param {Entry | null | undefined} current
  * @param {number | undefined} loadedMs
  */
 function useExpiry(entry, current, loadedMs) {
-  const shown = current ?? entry;
+  const lastSeen = useRef(entry);
+  const shown = lastSeen.current = current ?? lastSeen.current;
   const storedTtl = useMemo(() => {
     const ttlMs = shown && !shown.lease
       ? computeTtlMs(shown, shown === entry ? loadedMs : undefined)
@@ -183,9 +189,15 @@ function useExpiry(entry, current, loadedMs) {
   const lease = current?.lease;
   const detaches = Boolean(lease) && (ttl !== "" || lease === detachedLease);
   const isKept = Boolean(current) && ttl === storedTtl && !detaches;
+  const deadline = ttl === storedTtl && shown && computeTtlMs(shown) > 0 ? shown.expires_at : null;
+  const newExpiry = deadline ? `expires at ${deadline}` : ttl ? `expires in ${ttl} s` : "never expires";
   return {
     /** @type {Expiry} */
-    expiry: isKept ? { keep_expiry: true } : { ttl: ttl && `${Number(ttl)}s` },
+    expiry: isKept
+      ? { keep_expiry: true }
+      : deadline
+      ? { expires_at: deadline }
+      : { ttl: ttl && `${Number(ttl)}s` },
     ttlField: field("TTL in seconds", {
       type: "number",
       min: 1,
@@ -206,8 +218,12 @@ function useExpiry(entry, current, loadedMs) {
         }),
         ` Detach the key from lease ${lease}`,
       )
-      : shown?.lease &&
-        h("p", { class: "notice" }, `The key is created again, without lease ${shown.lease}.`),
+      : shown && !current &&
+        h(
+          "p",
+          { class: "notice" },
+          `The key is created again${shown.lease ? `, without lease ${shown.lease},` : ""} and ${newExpiry}.`,
+        ),
   };
 }
 
@@ -227,7 +243,9 @@ function useNewKey(route, databases, onInput) {
   const key = parseKey(db, name);
   const isNewDatabase = db !== "" && !databases.includes(db);
   const checkKey = () => {
-    if (name === start.text) throw new Error("the key has no name yet; add one to its folder");
+    // A token's scope, such as `config`, need not be a folder.
+    const isFolder = typeof route.prefix !== "string" || /(^|\/)$/.test(route.prefix);
+    if (name === start.text && isFolder) throw new Error("the key has no name yet; add one to its folder");
     if (isNewDatabase && isMisleadingName(db)) {
       throw new Error(
         `the database ${formatDatabase(db)} would look like another one; ` +
@@ -273,6 +291,9 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
     const keyInUrl = entry ? toParameter(key) : newKey.checkKey();
     if (type === "Text (UTF-8 bytes)" && !json.check(text)) return undefined;
     const isUnedited = entry && type === initial?.type && text === initial.text;
+    if (text && text === initial?.text && type.includes("hex") !== initial.type.includes("hex")) {
+      throw new Error(`the type does not convert the text; rewrite it, or choose ${initial.type} again`);
+    }
     const value = isUnedited ? toUpload(entry) : VALUE_TYPES[type](text, db);
     if (!await commit(db, key, { ...value, ...expiry }, keyInUrl)) return undefined;
     if (!entry) location.hash = formatLink({ db, key, prefix: findFolder(app, db, key) });

@@ -9,7 +9,7 @@ import { request, useLiveData } from "./api.js";
 import { DeleteDialog, Editor, RestoreDialog } from "./editor.js";
 import { timeOfDay } from "./format.js";
 import { formatKey, formatKeyPath, formatLink, toParameter } from "./key_format.js";
-import { formatExpiry, readEntry, Value } from "./values.js";
+import { formatExpiry, readEntry, readWithinHistory, Value } from "./values.js";
 import { button, loadingState, placeholder } from "./widgets.js";
 /** @import { Entry, Key } from "../api_types.ts" */
 /** @import { Route } from "./key_format.js" */
@@ -28,19 +28,22 @@ export function KeyDetails({ app, route, canWrite }) {
   const id = formatLink({ db, prefix: "", key, revision });
   const result = useLiveData(id, {
     load: (signal) =>
-      Promise.all([
-        readEntry(route, signal),
-        loadHistory(route, signal).catch((error) =>
-          error.reason === "noHistory" ? [] : Promise.reject(error)
-        ),
-        revision ? readEntry({ db, key }, signal) : null,
-      ]),
+      readWithinHistory(route, (route) =>
+        Promise.all([
+          readEntry(route, signal),
+          loadHistory(route, signal).catch((error) =>
+            error.reason === "noHistory" ? [] : Promise.reject(error)
+          ),
+          revision ? readEntry({ db, key }, signal) : null,
+        ]), signal),
     watch: formatKeyPath("watch", toParameter(key), { db, preview: 1 }),
     paused: app.paused,
   });
   const [entry, history = [], latest = null] = result.data ?? [];
   const viewed = history.flatMap(({ entries }) => entries)
-    .find(({ mod_revision }) => Number(mod_revision) <= (revision ?? Infinity));
+    .find(({ mod_revision }) =>
+      Number(mod_revision) <= Math.max(revision ?? Infinity, entry?.mod_revision ?? 0)
+    );
   // Focus the heading when a key is selected. Keyboard users then need not tab through the rest of the key
   // list, and a phone scrolls to the value.
   const ref = useRef(/** @type {HTMLHeadingElement | null} */ (null));

@@ -71,6 +71,13 @@ export function parseNewKey(db, text) {
   if (typeof json === "string" && !json.isWellFormed()) {
     throw new Error(`the key ${text} is not valid Unicode`);
   }
+  if (key === text && /^("|\{\s*"hex")/.test(text)) {
+    throw new Error(
+      `the key ${text} is neither quoted text nor pairs of hex digits; to mean it literally, write ${
+        JSON.stringify(text)
+      }`,
+    );
+  }
   if (hasPlainKeys(db)) return toParameter(key);
   if (!Array.isArray(key)) throw new Error(`a key in database ${db} is a tuple, such as [${text}]`);
   return { ...toParameter(key), .../^\s*\[|\/$/.test(text) && { text: text.trim() } };

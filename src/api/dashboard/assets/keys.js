@@ -20,7 +20,7 @@ import {
   toParameter,
   toSearchedKey,
 } from "./key_format.js";
-import { computeTtlMs } from "./values.js";
+import { computeTtlMs, readWithinHistory } from "./values.js";
 import { button, loadingState, placeholder, readForm } from "./widgets.js";
 /** @import { Database, Entry, Key } from "../api_types.ts" */
 /** @import { Route } from "./key_format.js" */
@@ -49,16 +49,14 @@ export function Keys(app) {
 function Browser({ app, databases }) {
   const reports = new Map(databases.map((report) => [report.db ?? "", report]));
   const scopes = app.identity.scopes?.map(({ db, prefix }) => ({ db: db ?? "", prefix }));
-  const linked = app.query.size === 0 && scopes?.[0]
+  const route = app.query.size === 0 && scopes?.[0]
     ? /** @type {Route} */ (scopes[0])
     : parseRoute(app.query);
-  // A value can be older than the history. Its own revision is then compacted, but the oldest one has it too.
-  const oldest = reports.get(linked.db)?.history?.compacted_revision ?? 0;
-  const route = { ...linked, revision: linked.revision && Math.max(linked.revision, oldest) };
+  const oldest = reports.get(route.db)?.history?.compacted_revision ?? 0;
   const { db, prefix, key, revision } = route;
   const listId = formatLink({ ...route, key: undefined });
   const result = useLiveData(listId, {
-    load: (signal) => loadPage(route, signal),
+    load: (signal) => readWithinHistory(route, (route) => loadPage(route, signal), signal),
     watch: revision ? undefined : withQuery("watch", { ...selectRange(route), preview: 1 }),
     paused: app.paused,
   });
@@ -75,8 +73,8 @@ function Browser({ app, databases }) {
     revision && h(
       "p",
       { class: "notice" },
-      revision !== linked.revision && `The history starts after revision ${linked.revision}. `,
-      `You are viewing revision ${revision}, which is read-only. `,
+      revision < oldest && `The history starts after revision ${revision}. `,
+      `You are viewing revision ${Math.max(revision, oldest)}, which is read-only. `,
       h("a", { href: formatLink({ ...route, revision: undefined }) }, "Return to the latest"),
     ),
     h(

@@ -101,11 +101,18 @@ function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit
     const toNumber = (/** @type {string} */ name, unit = 1) =>
       form[name] ? Math.round(Number(form[name]) * unit) : null;
     // Send only what was edited, so that a change that another operator has made meanwhile stays.
+    const readRateLimit = async () => {
+      const stored = (await request(apiPath(queue, "settings"))).rate_limit;
+      const max = isChanged("max") ? toNumber("max") : stored?.max;
+      if (!max && !isChanged("max")) throw new Error("a window needs a number of starts");
+      const windowMs = isChanged("window") ? toNumber("window", 1_000) : stored?.window_ms;
+      return max ? { max, window_ms: windowMs ?? 1_000 } : null;
+    };
     await post(queue, "configure", {
       ...isChanged("concurrency") && { concurrency: toNumber("concurrency") },
       ...isChanged("group") && { group_concurrency: toNumber("group") },
       ...(isChanged("max") || isChanged("window")) &&
-        { rate_limit: form.max ? { max: toNumber("max"), window_ms: toNumber("window", 1_000) } : null },
+        { rate_limit: await readRateLimit() },
       ...isChanged("retention") && { failed_retention_ms: toNumber("retention", 86_400_000) },
     });
     return "The settings are saved.";
@@ -113,7 +120,7 @@ function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit
   /** @param {string} label @param {string} name @param {object} props @param {string} [hint] */
   const input = (label, name, props, hint) =>
     field(label, { name, type: "number", min: 1, defaultValue: initial[name], ...props }, hint);
-  const fraction = { min: 0, step: "any" };
+  const fraction = { min: 0.001, step: "any" };
   return actionButton(
     app,
     { label: "Configure", title: `Settings of queue ${queue.name}`, run },

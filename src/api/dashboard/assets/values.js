@@ -8,11 +8,12 @@ import { useMemo } from "preact/hooks";
 import { ApiError, request } from "./api.js";
 import { count, duration } from "./format.js";
 import { formatKeyPath, hasPlainKeys, toHex, toParameter, tryParseJson } from "./key_format.js";
-/** @import { Entry, Key } from "../api_types.ts" */
+/** @import { Database, Entry, Key } from "../api_types.ts" */
 
 const MAX_SHOWN_LENGTH = 100_000;
 const PREVIEW_LENGTH = 2_000;
 const MAX_INDENT = 20;
+const MAX_ATTEMPTS = 10;
 /**
  * Matches control characters other than newline and tab. A text area would hide or change them, as it does
  * carriage returns, so a value that contains one is edited in hex.
@@ -90,6 +91,29 @@ export async function readEntry({ db, key, revision }, signal) {
   } catch (error) {
     if (error instanceof ApiError && error.status === 404) return null;
     throw error;
+  }
+}
+
+/**
+ * Calls `read` with the route. A value can be older than the history. Its own revision is then compacted, but
+ * the oldest one has it too. In a busy database that keeps advancing, so it is looked up for each attempt.
+ *
+ * @template {{ db: string, revision?: number }} Route
+ * @template Result
+ * @param {Route} route @param {(route: Route) => Promise<Result>} read @param {AbortSignal} signal
+ * @returns {Promise<Result>}
+ */
+export async function readWithinHistory(route, read, signal) {
+  for (let attempt = 1;; attempt++) {
+    try {
+      return await read(route);
+    } catch (error) {
+      if (!(error instanceof ApiError && error.status === 410) || attempt === MAX_ATTEMPTS) throw error;
+    }
+    /** @type {{ databases: Database[] }} */
+    const { databases } = await request("databases", { signal });
+    const oldest = databases.find(({ db }) => (db ?? "") === route.db)?.history?.compacted_revision ?? 0;
+    route = { ...route, revision: Math.max(route.revision ?? 0, oldest) };
   }
 }
 

@@ -178,7 +178,12 @@ export function ActionDialog({ app, title, label, destructive, run, children }) 
     { ref, "aria-label": title, onClose },
     h(
       "form",
-      { onSubmit, onInput: () => hasDraft.current = true },
+      {
+        onSubmit,
+        onInput: () => hasDraft.current = true,
+        // What is typed during a save would not be part of it.
+        onBeforeInput: (/** @type {Event} */ event) => isBusy && event.preventDefault(),
+      },
       h("h2", null, title),
       children,
       errorMessage(failure),
