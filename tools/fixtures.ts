@@ -11,7 +11,7 @@ import { updateFixture } from "../tests/fixtures/update.ts";
 
 if (VERSION in RELEASES) {
   console.error(
-    `${VERSION} is released, so its fixture must not change; start the next version (docs/internals/releasing.md)`,
+    `${VERSION} is released, so its fixture must not change; start the next version (docs/internals/maintaining.md)`,
   );
   Deno.exit(1);
 }

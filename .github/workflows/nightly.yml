@@ -65,7 +65,7 @@ jobs:
       # Root lets strace attach to the nodes.
       - run: sudo env "PATH=$PATH" deno task stress ${{ matrix.name }}
 
-  # An early warning that a release has changed something in docs/internals/deno-internals.md.
+  # An early warning that a release has changed something in docs/internals/maintaining.md.
   newest-deno:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

@@ -7,7 +7,7 @@
 /**
  * The releases that introduced log or snapshot content that older releases cannot read, oldest first,
  * excluding the initial release. The length is this build's feature level. Add an entry whenever a release
- * adds a command or changes its semantics (`docs/internals/compatibility.md`).
+ * adds a command or changes its semantics (`docs/internals/maintaining.md`).
  */
 export const FEATURE_LEVELS: readonly string[] = ["0.2.0"];
 

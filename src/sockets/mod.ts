@@ -131,7 +131,7 @@ function warnMissing(socket: Socket, internal: string, consequence: string): voi
 
 /**
  * Emits a process warning that this Deno version lacks an undocumented internal that drafty uses, once per
- * internal. `docs/internals/deno-internals.md` lists them.
+ * internal. `docs/internals/maintaining.md` lists them.
  */
 export function warnMissingInternal(internal: string, consequence: string): void {
   if (warned.has(internal)) return;

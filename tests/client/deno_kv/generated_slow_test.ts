@@ -1,6 +1,6 @@
 /**
  * Runs generated calls, valid and invalid, against `Deno.openKv(":memory:")` and `openKv`. The generators avoid only the
- * differences listed in docs/guides/migrating-from-deno-kv.md.
+ * differences listed in docs/guides/deno-kv.md.
  */
 import { assert, assertEquals, assertInstanceOf, assertRejects, assertThrows } from "@std/assert";
 import { connect, openKv, UnreadableValueError } from "../../../src/client/mod.ts";

@@ -1,5 +1,5 @@
 /**
- * The configurations in which `rejoin.pml` is checked. `docs/internals/specification.md` has the results.
+ * The configurations in which `rejoin.pml` is checked. `docs/internals/testing.md` has the results.
  *
  * @module
  */

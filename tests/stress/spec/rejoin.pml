@@ -1,6 +1,6 @@
 /*
  * Raft with drafty's rejoin protocol, on three nodes. Run it with `deno task spec`.
- * docs/internals/specification.md maps each action to its code and justifies the abstractions.
+ * docs/internals/testing.md maps each action to its code and justifies the abstractions.
  *
  * Parameters, which checks.ts sets:
  *   TERMS    the highest term, at most 3

@@ -1,6 +1,6 @@
 /** `drafty revert`, and the backups that it reads, against in-process nodes. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import GUIDE from "../../../../docs/operating/undo.md" with { type: "text" };
+import GUIDE from "../../../../docs/guides/history.md" with { type: "text" };
 import { main } from "../../../../src/cli/main.ts";
 import { type Client, connect } from "../../../../src/client/mod.ts";
 import { goldenFile } from "../../../support/golden.ts";
