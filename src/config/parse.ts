@@ -14,7 +14,7 @@ import { SETTINGS } from "./settings.ts";
 import { tomlRoot } from "./toml_root.ts";
 
 const PRESETS = {
-  /** See `docs/internals/design/replication.md` for the measurements behind these values. */
+  /** See `docs/internals/design/replication.md` for the reasons behind these values. */
   production: { heartbeatMs: 90, lingerMs: 3_000, consoleEnabled: false, logMessages: false, polite: false },
   /** Slow enough to follow heartbeats and elections by eye. */
   classroom: {
