@@ -371,7 +371,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
   }
 
   mayLoseData(node: NodeId): boolean {
-    // Its configuration file lists no peers, so it could bootstrap a second cluster (docs/operating/running.md).
+    // Its configuration file lists no peers, so it could bootstrap a second cluster (docs/operating/membership.md).
     if (this.settings.nodes === 1 && node === 1) return false;
     // Nodes that have not bootstrapped have no data and cannot help another node rejoin. During a membership
     // change, it is unknown which nodes must keep a majority.

@@ -21,7 +21,7 @@ const PERMISSIONS = [
  *
  * The last bounds garbage. V8 sizes its heap for the host rather than the container, and on a large host lets
  * it grow to four times its live size between full collections. See `docs/operating/memory.md` for the
- * measurements.
+ * consequences.
  *
  * Every command uses all of them, because V8's code cache is valid for only one set of flags.
  */

@@ -56,7 +56,7 @@ interface ConnectionTableOptions extends ConnectionLimits {
   readonly reject: (connection: Connection, detail: string) => void;
 }
 
-/** Why a connection was closed. `docs/operating/security.md` lists the corresponding limits. */
+/** Why a connection was closed. `docs/reference/limits.md` lists the corresponding limits. */
 export type CloseKind =
   /** A connection limit or the memory limit for incomplete frames was exceeded. */
   | "capacity"
