@@ -20,7 +20,7 @@ import {
 import { summarizeWidth, tabulateWidth } from "./width_report.ts";
 
 const CHART_PATH = "docs/images/benchmarks.svg";
-const DOCUMENTS = ["README.md", "docs/concepts/performance.md", "docs/guides/etcd.md"];
+const DOCUMENTS = ["README.md", "docs/concepts/performance.md"];
 
 /** Where a result is, and the side that it is compared with if that is not etcd. */
 type Cell = readonly [part: string, name: string, peer?: string];
