@@ -30,6 +30,26 @@ export interface StateMachineSamples {
  * Tests a state machine against the {@linkcode StateMachine} contract: determinism, snapshots, read
  * isolation, buffer ownership and malformed input. Runs synchronously, without a cluster.
  *
+ * It tries corrupted commands of up to 2 MiB, overlapping and cancelled snapshots and queries, batches, idle
+ * periods of weeks and a shifted clock. Like a real node, it passes byte arrays that are views into larger
+ * buffers, and pages that can be iterated only once.
+ *
+ * It looks for oversized results by padding and repeating the sample commands. Padding breaks a length prefix
+ * or checksum, so for such formats include a sample of the largest size that you accept.
+ *
+ * The check only compares the state machine with itself. It does not cover:
+ *
+ * - Whether results and events are correct, missing or duplicated.
+ * - Commands unlike the samples, or states that take more than a few dozen commands to reach, such as
+ *   oversized pages and digest collisions.
+ * - Dependencies on files, environment variables or the time zone.
+ * - Clock reads through `Intl`, or through a reference to `Date.now` saved earlier.
+ * - Latency and memory use.
+ * - A `nextDeadline` that stays in the past, which makes the leader append an entry every 20 ms.
+ * - `retainedBytes`, `itemCount`, `internalItemCount`, events of a subscription that is `done`, and events
+ *   caused by `restore`.
+ * - Compatibility with earlier versions of the state machine.
+ *
  * @example
  * ```ts
  * import { checkStateMachine } from "@drafty/drafty/testing";
