@@ -152,6 +152,12 @@ const RECORD_NAMES = new Map<Shape, string>([
   [ALIAS_REPORT.shape, "AliasReport"],
 ]);
 
+/** The tags of the enumerations that are a list item, and have no table of their own. */
+const LISTED_ENUMERATIONS = new Map(
+  [...(SECTIONS.get("Other enumerations") ?? "").matchAll(/^- \*\*(\w+):\*\* (.*(?:\n {2}.*)*)/gm)]
+    .map(([, name = "", tags = ""]) => [name, tags.replace(/\s+/g, " ").split(", ")]),
+);
+
 /** The type of a field as the document writes it. */
 function typeName(shape: Shape, documented: string): string {
   switch (shape.kind) {
@@ -167,7 +173,7 @@ function typeName(shape: Shape, documented: string): string {
       return `text ≤ ${shape.max}`;
     case "oneOf": {
       const name = documented.replace(/^enum /, "");
-      const tags = rowsOf(name).map(([tag, text]) => `${tag} ${text}`);
+      const tags = LISTED_ENUMERATIONS.get(name) ?? rowsOf(name).map(([tag, text]) => `${tag} ${text}`);
       assertEquals(tags, shape.names.map((text, tag) => `${tag} \`${text}\``), `enumeration ${name}`);
       return `enum ${name}`;
     }
@@ -217,7 +223,7 @@ Deno.test("docs/reference/protocol.md describes no unused enumeration", () => {
     /^## (?!Enum)/m,
   );
   const described = [...enumerations.matchAll(/^### (\w+)$/gm)].map(([, name]) => name);
-  assertEquals(described.sort(), [...new Set(used)].sort());
+  assertEquals([...described, ...LISTED_ENUMERATIONS.keys()].sort(), [...new Set(used)].sort());
 });
 
 Deno.test("docs/reference/protocol.md describes no nonexistent message", () => {
