@@ -5,7 +5,6 @@
  */
 import { dirname, relative } from "node:path/posix";
 import { drawChart } from "./chart.ts";
-import { FIRST_PUTS } from "./measurement.ts";
 import {
   computeRatio,
   describeRatios,
@@ -24,32 +23,6 @@ const DOCUMENTS = ["README.md", "docs/concepts/performance.md"];
 
 /** Where a result is, and the side that it is compared with if that is not etcd. */
 type Cell = readonly [part: string, name: string, peer?: string];
-/** A label, and the results for the etcd API and for the native protocol. */
-type SummaryRow = readonly [label: string, etcdApi: Cell | undefined, native: Cell | undefined];
-
-const SUMMARY_ROWS: readonly SummaryRow[] = [
-  summaryRow("Put, 1 client", "native", "Put, 1 client, p50"),
-  summaryRow("Get, 1 client", "native", "Get, 1 client, p50"),
-  ["Put, 20 per second, warm nodes", ["everyday", "Put, warm nodes, p50"], undefined],
-  summaryRow("Put, 256 clients", "native"),
-  summaryRow("Get, 256 clients", "native"),
-  summaryRow("Leader CPU/put, pipelined", "native", "Put, pipelined, leader CPU"),
-  summaryRow("Leader CPU/get, pipelined", "native", "Get, pipelined, leader CPU"),
-  summaryRow("Watch fan-out", "coordination", "Watch fan-out, p50"),
-  summaryRow("Lock hand-over", "coordination", "Lock hand-over, p50"),
-  [
-    `A new cluster's first ${FIRST_PUTS} puts`,
-    ["cold-start", `First ${FIRST_PUTS} puts, etcd API`],
-    ["cold-start", `First ${FIRST_PUTS} puts, native`],
-  ],
-  ["Failover, default timeouts (drafty 225 ms, etcd 1 s)", undefined, ["recovery", "Failover"]],
-  ["Failover, both timeouts 225 ms", undefined, ["recovery", "Failover", "tuned etcd"]],
-  [
-    "Restart after idling",
-    ["recovery", "Restart, etcd API's keys", "tuned etcd"],
-    ["recovery", "Restart", "tuned etcd"],
-  ],
-];
 
 /** The README's table: what a user would choose by, with the losses. */
 const HIGHLIGHTS: readonly (readonly [label: string, system: string, cell: Cell])[] = [
@@ -68,10 +41,6 @@ const HIGHLIGHTS: readonly (readonly [label: string, system: string, cell: Cell]
     "BullMQ, always",
   ]],
 ];
-
-function summaryRow(label: string, nativePart: string, name = label): SummaryRow {
-  return [label, ["etcd-api", name], [nativePart, name]];
-}
 
 /** Returns the contents of each generated file by path. Markdown still needs `deno fmt`. */
 export function renderFiles(results: Results, readFile: (path: string) => string): Record<string, string> {
@@ -94,10 +63,10 @@ export function renderFiles(results: Results, readFile: (path: string) => string
   };
 }
 
-/** `name` is "highlights", "summary", "chart" or a part. */
+/** `name` is "highlights", "chart" or a part. */
 function formatBlock(results: Results, name: string, path: string): string {
   if (name === "highlights") return formatHighlights(results);
-  const part = results[name === "summary" || name === "chart" ? "native" : name];
+  const part = results[name === "chart" ? "native" : name];
   if (part === undefined) return "Not measured yet.";
   if (name === "chart") {
     return `![drafty compared with etcd](${relative(`/${dirname(path)}`, `/${CHART_PATH}`)})`;
@@ -105,7 +74,7 @@ function formatBlock(results: Results, name: string, path: string): string {
   if (name === "width") {
     return formatPart(part, false, `${formatTable(...tabulateWidth(part))}\n\n${summarizeWidth(part)}`);
   }
-  return name === "summary" ? formatSummary(results) : formatPart(part, false);
+  return formatPart(part, false);
 }
 
 function formatHighlights(results: Results): string {
@@ -120,40 +89,9 @@ function formatHighlights(results: Results): string {
     (hasFailures ? "\n\n**Some measurements failed.**" : "");
 }
 
-/** Shows both APIs side by side, so that nobody takes one's results for the other's. */
-function formatSummary(results: Results): string {
-  const compare = (...[part, name, peer = "etcd"]: Cell) => {
-    const row = findRow(results, part, name);
-    if (row === undefined || Number.isNaN(computeRatio(row, peer))) return "not measured";
-    const comparison = describeRatios(findRatios(row, peer), row.unit);
-    if (row.unit !== "ms") return comparison;
-    // "1.6× slower" sounds worse than the millisecond that it stands for.
-    return `${comparison} (${formatValue(median(row, "drafty"), "")} vs ${
-      formatValue(median(row, peer), "ms")
-    })`;
-  };
-  const table = formatTable(
-    [`drafty versus etcd ${results.native?.etcdVersion}`, "etcd API", "Native protocol"],
-    SUMMARY_ROWS.map((
-      [label, ...cells],
-    ) => [label, ...cells.map((cell) => cell === undefined ? "–" : compare(...cell))]),
-  );
-  const compared = Object.values(results).filter(({ etcdVersion }) => etcdVersion);
-  const hasFailures = compared.some(({ errors }) => errors.length > 0);
-  return `${table}\n\nA range spans the rounds of a run, and times are medians. ` +
-    `CLI start: ${compare("cold-start", "CLI get")}. ` +
-    `Kubernetes-shaped writes: ${compare("kubernetes", "Pod write, p50")}. ` +
-    `Memory: ${compare("native", "Idle RSS")} idle, ${
-      compare("native", "Leader RSS after load")
-    } after load. ` + formatFileSystems(compared) +
-    (hasFailures ? " **Some measurements failed.**" : "");
-}
-
-function formatFileSystems(parts: readonly PartResult[]): string {
-  const names = parts.map(({ fileSystem }) =>
-    fileSystem ? `${fileSystem.journaled ? "journaled" : "unjournaled"} ${fileSystem.type}` : "not recorded"
-  );
-  return `File system: ${[...new Set(names)].join(", ")}.`;
+function formatFileSystem({ fileSystem }: PartResult): string {
+  if (!fileSystem) return "File system: not recorded.";
+  return `File system: ${fileSystem.journaled ? "journaled" : "unjournaled"} ${fileSystem.type}.`;
 }
 
 /** The main rows of a part, in aligned columns. */
@@ -206,7 +144,7 @@ function formatPart(
     table,
     `Measured on ${part.date} at commit \`${part.commit}\`. ${part.host}. ` +
     (isFull ? `${part.method}. ` : "") + (part.artifact ? `Build: ${part.artifact}. ` : "") +
-    formatFileSystems([part]),
+    formatFileSystem(part),
     ...part.errors.map((error) => `**Failed:** \`${error.split("\n")[0]?.replaceAll("`", "'")}\``),
   ].join("\n\n");
 }

@@ -38,7 +38,7 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   add({ name: "Get, 256 clients", unit: "/s", target: { ratio: 2 } }, { drafty: [30], floor: [10] });
   add({ name: "Idle RSS", unit: "MB", target: { value: 80 } }, { drafty: [80], etcd: [20] });
   addSample(native, { error: "etcd timed out" });
-  const template = ["highlights", "summary", "chart", "native", "etcd-api", "large"].map((name) =>
+  const template = ["highlights", "chart", "native", "etcd-api", "large"].map((name) =>
     `<!-- bench:${name} -->old<!-- /bench -->`
   );
   const etcdApi: PartResult = {
