@@ -1,6 +1,6 @@
-/** Runs the application guide's "worker in a container" through a shutdown, on virtual time. */
+/** Runs the client guide's worker through a shutdown, on virtual time. */
 import { assertAlmostEquals, assertEquals } from "@std/assert";
-import GUIDE from "../../../docs/guides/applications.md" with { type: "text" };
+import GUIDE from "../../../docs/guides/client.md" with { type: "text" };
 import { VirtualHost, type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
 
 /** Starts the worker as a process of its own. Its `fetch` never settles, and ignores its signal. */
@@ -10,8 +10,8 @@ function startWorker(store: VirtualStore) {
   const listeners = new Map<string, () => void>();
   const fetches: { url: string; signal: AbortSignal }[] = [];
   const globals = {
-    client: host.client,
-    process: { on: listeners.set.bind(listeners), exit() {} },
+    createClient: () => host.client,
+    process: { env: {}, on: listeners.set.bind(listeners), exit() {} },
     fetch: (url: string, { signal }: { signal: AbortSignal }) =>
       new Promise(() => fetches.push({ url, signal })),
   };

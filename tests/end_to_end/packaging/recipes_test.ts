@@ -17,14 +17,15 @@ import { ROOT, tidyTest } from "../../support/source_files.ts";
 
 const PATIENT = { timeoutMs: WAIT_TIMEOUT_MS };
 
-tidyTest("the guide shows every recipe", () => {
+/** The guides teach these subjects with examples of their own. */
+const LINKED_RECIPES = ["graceful_shutdown.ts", "work_queue.ts"];
+
+tidyTest("the guide shows every recipe, or links to it", () => {
   const folder = new URL("examples/recipes/", ROOT);
   for (const { name } of Deno.readDirSync(folder)) {
     const source = Deno.readTextFileSync(new URL(name, folder));
-    assertStringIncludes(
-      GUIDE,
-      source.slice(source.indexOf("\n\n"), source.indexOf("\nif (import.meta.main")),
-    );
+    const body = source.slice(source.indexOf("\n\n"), source.indexOf("\nif (import.meta.main"));
+    assertStringIncludes(GUIDE, LINKED_RECIPES.includes(name) ? `examples/recipes/${name})` : body);
   }
 });
 
