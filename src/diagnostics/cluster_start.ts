@@ -157,7 +157,9 @@ export function describeDelay(cluster: ClusterReports): string {
   const missing = cluster.unreachable.map((one) =>
     `no status from ${one.node === undefined ? "" : `node ${one.node} at `}${formatMissingNode(one)}`
   );
-  return missing.join("; ") || assessCluster(cluster).text.replace(/^./, (letter) => letter.toLowerCase());
+  const { status, text } = assessCluster(cluster);
+  if (missing.length === 0 && status === "healthy") return "confirming its health";
+  return missing.join("; ") || text.replace(/^./, (letter) => letter.toLowerCase());
 }
 
 function createPlan({ reports }: ClusterView, lastIndex: number): ResumePlan {
