@@ -35,7 +35,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "The nodes of cluster {{ $labels.cluster }} have {{ $value }} different UIDs, so clients may see different data."
-          action: "Run drafty explain, and stop the nodes of the unwanted cluster. Keep their data directories (docs/operating/backup.md)."
+          action: "Run drafty explain, and stop the nodes of the unwanted cluster. Keep their data directories (docs/operating/backup.md#after-a-restore)."
 
       - alert: DraftyFrequentElections
         expr: changes(drafty_term[10m]) > 3
@@ -67,7 +67,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "Node {{ $labels.follower }} and the leader computed different states from the same log. Either may be wrong."
-          action: "Stop any upgrade, keep all data directories, and see State divergence in docs/operating/recovery.md."
+          action: "Stop any upgrade, keep all data directories, and see docs/operating/recovery.md#state-divergence."
 
       - alert: DraftyClockWrong
         expr: max by (job, member) (abs(drafty_clock_offset_seconds)) > 5

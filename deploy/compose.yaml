@@ -1,5 +1,5 @@
 # Three nodes with TLS and tokens. Create ./secrets first, and run drafty bootstrap once: see
-# docs/operating/deployment.md.
+# docs/operating/deployment.md#docker-compose.
 name: drafty
 
 x-node: &node

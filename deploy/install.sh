@@ -1,5 +1,6 @@
 #!/bin/sh
-# Installs and starts a node under systemd, or updates its program and units. See docs/operating/deployment.md.
+# Installs and starts a node under systemd, or updates its program and units.
+# See docs/operating/deployment.md#systemd.
 set -eu
 usage='usage: install.sh EXECUTABLE NODE_FOLDER'
 program=${1:?$usage}

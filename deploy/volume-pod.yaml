@@ -1,4 +1,5 @@
-# A temporary pod that mounts one volume, for restoring a backup. See docs/operating/deployment.md.
+# A temporary pod that mounts one volume, for restoring a backup.
+# See docs/operating/deployment.md#restore-under-kubernetes.
 apiVersion: v1
 kind: Pod
 metadata: { name: drafty-volume, namespace: drafty }

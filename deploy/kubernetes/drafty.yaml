@@ -1,5 +1,5 @@
 # Three nodes with TLS and tokens. Create the namespace and the Secret first. No pod is ready until you run
-# drafty bootstrap once: see docs/operating/deployment.md.
+# drafty bootstrap once: see docs/operating/deployment.md#kubernetes.
 apiVersion: v1
 kind: Service
 metadata: { name: drafty, namespace: drafty }
@@ -40,7 +40,8 @@ spec:
   # The default would deadlock: it waits for the first pod to be ready, which needs the others.
   podManagementPolicy: Parallel
   # A build that computes another state becomes ready, and exits some seconds later. The rollout must not move on
-  # before that. Kubernetes before 1.34 ignores this setting: see "Upgrade under Kubernetes" in the guide.
+  # before that. Kubernetes before 1.34 ignores this setting: see
+  # docs/operating/deployment.md#upgrade-under-kubernetes.
   minReadySeconds: 90
   selector:
     matchLabels: { app.kubernetes.io/name: drafty }

@@ -1,6 +1,6 @@
 /**
  * A small client written with only the codec. It follows redirects and waits for an election, but handles one call at
- * a time and has no timeouts or failover. See "Writing a client" in `docs/reference/protocol.md` for those.
+ * a time and has no timeouts or failover. See `docs/reference/protocol.md#writing-a-client` for those.
  *
  * @module
  */

@@ -233,7 +233,7 @@ export const DIRECTORY_SCENARIOS = [
   scenario("moved-after-removal", {
     nodes: 2,
     description: "the last voter of a migrated cluster resumes once the removed leader confirms the removal",
-    source: "docs/operating/recovery.md",
+    source: "docs/concepts/guarantees.md#exception-a-cluster-moved-right-after-a-removal",
   }, (c) => {
     c.elect(1);
     c.put("x", "0");

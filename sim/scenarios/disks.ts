@@ -310,7 +310,7 @@ export const DISK_SCENARIOS = [
   scenario("lying-sync", {
     nodes: 3,
     description: "a disk that lies about fsync violates durability, and the checker detects it",
-    source: "docs/concepts/guarantees.md: assumptions",
+    source: "docs/concepts/guarantees.md#assumptions",
     violates: "recovery-is-exact",
   }, (c) => {
     c.elect();

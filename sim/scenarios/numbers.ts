@@ -82,7 +82,7 @@ export const NUMBER_SCENARIOS = [
     nodes: 3,
     description:
       "elections, commits and transfers still work after any numeric field is corrupted, in any role",
-    source: "docs/internals/design/storage.md: one message with term 2^53-3 permanently broke a cluster",
+    source: "docs/internals/design/storage.md#range-checks-on-terms-and-indexes",
     settings: { spares: 1, snapshotChunkBytes: 40, segmentBytes: 2_000, keptLogBytes: 0 },
   }, (c) => {
     c.elect();
@@ -117,7 +117,7 @@ export const NUMBER_SCENARIOS = [
   scenario("last-term", {
     nodes: 3,
     description: "an out-of-range term is ignored, because no election could follow it",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#range-checks-on-terms-and-indexes",
     highlights: ({ event }) => event?.kind === "role" && event.from === "leader" && event.to === "follower",
   }, (c) => {
     c.elect(1);

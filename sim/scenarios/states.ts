@@ -58,7 +58,7 @@ export const STATE_SCENARIOS = [
   scenario("diverged-follower", {
     nodes: 3,
     description: "a follower whose state diverges from the majority's is notified and stops",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     highlights: showsDivergence,
   }, (c) => {
     startInSync(c);
@@ -74,7 +74,7 @@ export const STATE_SCENARIOS = [
   scenario("divergence-that-ends", {
     nodes: 3,
     description: "a difference that has ended is reported by every leader until a restart, and stops no node",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     highlights: showsDivergence,
   }, (c) => {
     startInSync(c);
@@ -93,7 +93,7 @@ export const STATE_SCENARIOS = [
   scenario("ended-divergence-under-faults", {
     nodes: 5,
     description: "a difference that ends amid partitions and leader changes never gets a correct node blamed",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     settings: { keys: 2 },
     highlights: showsDivergence,
   }, (c) => {
@@ -108,7 +108,7 @@ export const STATE_SCENARIOS = [
   scenario("late-divergence-notice", {
     nodes: 3,
     description: "a follower that has rebuilt its state ignores a delayed divergence notice",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     highlights: showsDivergence,
   }, (c) => {
     startInSync(c);
@@ -125,7 +125,7 @@ export const STATE_SCENARIOS = [
   scenario("diverged-leader", {
     nodes: 3,
     description: "a leader whose state diverges from its followers' stops, and they continue",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     highlights: showsDivergence,
   }, (c) => {
     startInSync(c);
@@ -138,7 +138,7 @@ export const STATE_SCENARIOS = [
   scenario("diverged-learner", {
     nodes: 1,
     description: "a diverged learner stops instead of being promoted, and the only voter remains the leader",
-    source: "docs/internals/design/membership.md",
+    source: "docs/internals/design/membership.md#learner-promotion",
     settings: { spares: 1 },
     highlights: showsDivergence,
   }, (c) => {
@@ -158,7 +158,7 @@ export const STATE_SCENARIOS = [
     nodes: 3,
     description:
       "if two states differ and the third node is down, the leader stops without blaming the follower",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     highlights: showsDivergence,
   }, (c) => {
     startInSync(c);
@@ -176,7 +176,7 @@ export const STATE_SCENARIOS = [
     nodes: 3,
     description:
       "a mismatch that a snapshot repaired does not count against the leader when another node diverges",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     settings: { segmentBytes: 900, keptLogBytes: 0 },
     highlights: showsDivergence,
   }, (c) => {
@@ -196,7 +196,7 @@ export const STATE_SCENARIOS = [
   scenario("divergence-disk-full", {
     nodes: 3,
     description: "divergence is detected even if a full disk blocks the snapshot that would repair it",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     settings: { segmentBytes: 900, keptLogBytes: 0 },
     highlights: showsDivergence,
   }, (c) => {
@@ -214,7 +214,7 @@ export const STATE_SCENARIOS = [
     nodes: 5,
     description:
       "two diverged nodes are detected amid partitions and leader changes, with no false positives",
-    source: "docs/internals/design/storage.md",
+    source: "docs/internals/design/storage.md#divergence-detection",
     settings: { keys: 2 },
     highlights: showsDivergence,
   }, (c) => {

@@ -133,7 +133,7 @@ function formatStoreFull(reader: ByteReader): string {
   const compactableBytes = reader.varint();
   const fix = compactableBytes >= growthBytes
     ? `old revisions use ${formatSize(compactableBytes)}, ` +
-      "so compact history that you no longer need (docs/guides/history.md)"
+      "so compact history that you no longer need (docs/guides/history.md#retention-and-compaction)"
     : "delete keys or queue messages that you no longer need";
   return `storage quota exceeded: ${formatSize(usedBytes)} of ${formatSize(quotaBytes)} are used ` +
     `and the write needs ${

@@ -7,6 +7,17 @@ const LINK = /\]\(([^)\s]+)|^\[[^\]]+\]: (\S+)/gm;
 const REPOSITORY_PATH = new RegExp(`\`((?:${FOLDERS.join("|")})/[\\w./#-]*)\``, "g");
 /** Comments, messages and alerts name pages without backticks. */
 const PAGE_PATH = /\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)/g;
+/** The files whose messages reach users. */
+const PRODUCT_FILE = /^(src|packraft|sim|deploy)\/(?!.*\.md$)|^cluster\.toml$/;
+const COMMENT_LINE = /^\s*(\/\/|\/?\*).*$/gm;
+/** References that would go on passing if their target moved. `<page>` stands for a page's whole path. */
+const UNCHECKED_REFERENCES = [
+  /\S*\.md\b|\bdocs\/\S*/, // a bare file name, or a path that is built from parts
+  /\S*\/<page>|<page>#/, // a URL, or an anchor that is built from parts
+  /(?:\\?["”]|\b[Ss]ee (?:the )?(?:[A-Z]|section)[\w ]*) (?:in|of) <page>/, // a heading before the path
+  /<page>(?:: \w+|,? (?:section|under|"\w))/, // a heading after it
+  /\b(?:the|our|drafty's) (?:[\w-]+ ){0,2}(?:guide|manual(?! \w)|README|documentation|docs|runbook)\b/i,
+];
 /** A path such as `tests/end_to_end/NAME_test.ts`, but not `docs/README.md`. */
 const PLACEHOLDER = /\b[A-Z]{2,}(?![A-Z]|\.md)/;
 
@@ -38,6 +49,17 @@ function findBrokenLinks({ path, text }: SourceFile): string[] {
     .map((target) => `${path}: ${target}`);
 }
 
+function findUncheckedReferences({ path, text }: SourceFile): string[] {
+  // A long message is a sum of string literals.
+  const messages = text.replace(COMMENT_LINE, "").replace(/["'`] \+\s+["'`]/g, "").replace(
+    PAGE_PATH,
+    "<page>",
+  );
+  return UNCHECKED_REFERENCES.flatMap((pattern) =>
+    pattern.exec(messages)?.map((found) => `${path}: ${found}`) ?? []
+  );
+}
+
 Deno.test("anchors drop punctuation, number duplicates and ignore code blocks", () => {
   assertEquals(findAnchors("# `a_b()`, C\n```sh\n# comment\n```\n## D\n## D\n"), ["a_b-c", "d", "d-1"]);
 });
@@ -61,4 +83,31 @@ tidyTest("repository paths in backticks, and all paths of pages, exist", () => {
       .map((target) => `${path}: ${target}`)
   );
   assertEquals(broken, []);
+});
+
+Deno.test("a message can name a page only by its whole path, and a section only by its anchor", () => {
+  const page = "docs/operating/recovery.md";
+  const isRejected = (text: string) => findUncheckedReferences({ path: "a.ts", text }).length > 0;
+  const unchecked = [
+    '"see recovery.md"',
+    "`see docs/operating/${name}`",
+    '"see docs/operating/" +\n  name',
+    `\`see ${page}#\${anchor}\``,
+    `"see https://example.com/${page}"`,
+    `'see "State divergence" in ' +\n  "${page}"`,
+    `"see State divergence in ${page}"`,
+    `"${page}: state divergence"`,
+    '"see the recovery guide"',
+    '"use the version in drafty\'s README"',
+  ];
+  const checked = [`"see ${page}"`, `"keep it (${page}#state-divergence)"`, "// As the guide advises."];
+  assertEquals([...unchecked, ...checked].filter(isRejected), unchecked);
+});
+
+tidyTest("messages and deployment files name pages only in the form that is checked", () => {
+  assertEquals(
+    textFiles().filter(({ path }) => PRODUCT_FILE.test(path)).flatMap(findUncheckedReferences),
+    [],
+    "write the page's path from the repository's root in one string, with an anchor for a section",
+  );
 });

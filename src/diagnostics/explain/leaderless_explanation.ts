@@ -141,7 +141,8 @@ function adviseNoQuorum(view: ClusterView): string[] {
   if (down.length === 0) return [];
   return [
     `next, start or reconnect ${nodeList(down)}, keeping all data directories, which loses nothing; ` +
-    `if that is impossible, ${view.advise({ code: "quorumLost" })} and read docs/operating/recovery.md`,
+    `if that is impossible, ${view.advise({ code: "quorumLost" })} and read ` +
+    "docs/operating/recovery.md#recover-from-quorum-loss",
   ];
 }
 
@@ -174,7 +175,7 @@ function adviseRestored(view: ClusterView): string[] {
 
 /**
  * Explains a quorum that is missing because a voter's data directory was superseded, and advises how to
- * resume. See "Exception: a superseded data directory" in docs/concepts/guarantees.md.
+ * resume. See docs/concepts/guarantees.md#exception-a-superseded-data-directory.
  */
 function adviseSuperseded(view: ClusterView): string[] {
   const intact = view.eligibleVoters;

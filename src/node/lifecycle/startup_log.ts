@@ -15,7 +15,7 @@ const DIGEST_MISMATCH_MESSAGE = "state machine digest mismatch after restoring a
   "unless this build changed how the digest is computed, snapshot() omits part of the state";
 const NO_BIRTH_TIMES_MESSAGE =
   "has its data on a file system without birth times, and may not notice a backup " +
-  'that is written over its files; see "Undetectable rollbacks" in docs/internals/data-directory.md';
+  "that is written over its files; see docs/internals/data-directory.md#undetectable-rollbacks";
 
 export function logRecovery(log: Log, directory: DataDirectory, store: ReplicatedState): void {
   for (const [event, text] of Object.entries(formatRecoveryMessages(directory))) log(text, namedEvent(event));

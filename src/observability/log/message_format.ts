@@ -335,13 +335,14 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return `has a duplicate node id: node ${event.reportedBy} is in contact with another process that uses it`;
     case "restoreOutdated":
       return `has a copied or restored data directory that is behind ${nodeList(event.by)}; ` +
-        "waiting for a leader (if none is elected, see docs/operating/recovery.md)";
+        "waiting for a leader (if none is elected, see docs/operating/recovery.md#choose-a-procedure)";
     case "unknownPeers":
       return `${
         formatRejoinCause(event.diskState)
       }; its configuration has no other voter, but it was contacted by ` +
         `${nodeList(event.by)}, which may have newer data; ` +
-        "waiting for a leader (if none is elected, see docs/operating/recovery.md)";
+        "waiting for a leader (if none is elected, see " +
+        "docs/operating/recovery.md#running-nodes-elect-no-leader)";
     case "notRegistered":
       return `is not a member of the cluster (${nodeList(event.members)}); waiting to be added`;
     case "counterExhausted":
