@@ -6,7 +6,14 @@
 import { closest, distance } from "fastest-levenshtein";
 import { ConfigError } from "./errors.ts";
 import { isSecret } from "./secrets.ts";
-import type { TomlLines } from "./toml_lines.ts";
+
+/** Where each setting comes from. A path is dotted, such as `nodes[2].peer_port`. */
+interface TomlLines {
+  /** The 1-based line of `path`, if it is known. */
+  lineOf(path: string): number | undefined;
+  /** The variable or flag that set `path`, if it does not come from the file. */
+  overriddenBy?(path: string): string | undefined;
+}
 
 /** A TOML table with validating accessors. */
 export class Table {

@@ -7,7 +7,7 @@ import { parse, TomlError } from "smol-toml";
 import { ConfigError } from "./errors.ts";
 import { isTable, Table } from "./fields.ts";
 import { type Override, parseOverride } from "./overrides.ts";
-import { tomlLines } from "./toml_lines.ts";
+import { findLine } from "./toml_lines.ts";
 
 /**
  * The length at which the TOML parser's error messages are truncated, since they can quote arbitrarily long
@@ -31,7 +31,7 @@ export function tomlRoot(text: string, source: string, overrides: readonly Overr
     if (isTable(parent)) parent[key ?? table] = parseOverride(override);
   }
   const overriddenBy = (path: string) => sources.get(path.replace(/\[.*/, ""));
-  return new Table("", values, source, { ...tomlLines(text), overriddenBy });
+  return new Table("", values, source, { lineOf: (path) => findLine(text, path), overriddenBy });
 }
 
 function parseToml(text: string, source: string): Record<string, unknown> {

@@ -175,6 +175,8 @@ const BAD: readonly (readonly [name: string, text: string])[] = [
   ["missing-value", `[cluster]\nid = \n${NODE_1}`],
   ["unterminated-string", `[cluster]\nid = "a\n${NODE_1}`],
   ["error-after-multiline-string", `[cluster]\nid = """\n[x]\nid = 3"""\nheartbeat_ms = 0\n${NODE_1}`],
+  ["error-after-byte-order-mark", `\ufeff[cluster]\nheartbeat_ms = 0\n${NODE_1}`],
+  ["malformed-date", `[cluster]\nheartbeat_ms = 2020-=2-28\n${NODE_1}`],
 ];
 
 for (const [name, text] of BAD) {
