@@ -31,18 +31,11 @@ export function crc32(bytes: Uint8Array, seed = 0, start = 0, end = bytes.length
 }
 
 /**
- * Makes {@linkcode crc32} use a native implementation, provided it passes a self-test. Optional, but 5 times
- * as fast on a few hundred bytes and 13 times on a page.
+ * Makes {@linkcode crc32} use zlib's implementation. Optional, but 5 times as fast on a few hundred bytes and
+ * 13 times on a page.
  */
-export function registerNativeCrc32(candidate: Crc32): void {
-  const sample = Uint8Array.from({ length: 100 }, (_, i) => (i * 151 + 89) & 0xff);
-  const isSame = (length: number, seed: number) => {
-    const bytes = sample.subarray(3, 3 + length);
-    return candidate(bytes, seed) === crc32InScript(bytes, seed, 0, length);
-  };
-  if ([0, 1, 7, 64, 97].every((length) => isSame(length, 0) && isSame(length, 0xdeadbeef))) {
-    native = candidate;
-  }
+export function registerNativeCrc32(zlibCrc32: Crc32): void {
+  native = zlibCrc32;
 }
 
 /**

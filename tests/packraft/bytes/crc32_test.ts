@@ -47,22 +47,18 @@ Deno.test("crc32() of a range equals that of the subarray", () => {
   }));
 });
 
-Deno.test("registerNativeCrc32() accepts only a correct implementation, which short inputs bypass", () => {
+Deno.test("crc32() gives the same results through zlib, which short inputs bypass", () => {
   const digits = new TextEncoder().encode("123456789");
   const bytes = Uint8Array.from({ length: 300 }, (_, i) => (i * 151 + 89) & 0xff);
   const right = zlibCrc32(bytes);
   let calls = 0;
-  registerNativeCrc32((bytes, seed) => zlibCrc32(bytes, seed) ^ 1);
-  registerNativeCrc32((bytes) => zlibCrc32(bytes));
-  assertEquals([crc32(digits), crc32(bytes)], [0xcbf43926, right]);
   registerNativeCrc32((bytes, seed) => {
     calls++;
     return zlibCrc32(bytes, seed);
   });
-  const offered = calls;
   assertEquals([crc32(bytes), crc32(bytes, crc32(bytes, 0, 0, 100), 100)], [right, right]);
-  assertEquals(calls, offered + 3);
+  assertEquals(calls, 3);
   assertEquals(crc32(digits), 0xcbf43926);
-  assertEquals(calls, offered + 3);
+  assertEquals(calls, 3);
   assertEquals(crc32(bytes, -1), crc32(bytes, 0xffffffff), "a seed may be negative after an XOR");
 });
