@@ -28,8 +28,9 @@ export interface Exit {
 
 interface Child {
   readonly pid: number | undefined;
-  readonly stdout: AsyncIterable<Uint8Array>;
-  readonly stderr: AsyncIterable<Uint8Array>;
+  /** The lines of output, without their line endings. */
+  readonly stdout: AsyncIterable<string>;
+  readonly stderr: AsyncIterable<string>;
   readonly exited: Promise<Exit>;
   /** Writes to the process's stdin. Like `signal()`, this does nothing once the process has exited. */
   write(text: string): void;
@@ -120,14 +121,15 @@ export class NodeProcess {
 export async function loadSpawn(): Promise<Spawn> {
   if ("Deno" in globalThis) return spawnOnDeno;
   const { spawn } = await import("node:child_process");
+  const { createInterface } = await import("node:readline");
   return ({ program, args, env, hasInput }) => {
     const child = spawn(program, args, { env: { ...globalThis.process.env, ...env } });
     child.stdin.on("error", () => {}); // a write fails if the child has died, which `exited` reports
     if (!hasInput) child.stdin.end();
     return {
       pid: child.pid,
-      stdout: child.stdout,
-      stderr: child.stderr,
+      stdout: createInterface({ input: child.stdout, crlfDelay: Infinity }),
+      stderr: createInterface({ input: child.stderr, crlfDelay: Infinity }),
       exited: new Promise((resolve) => {
         child.on("error", ({ message }) => resolve({ code: 1, reason: message }));
         child.on("exit", (code, signal) => resolve({ code: code ?? 1, reason: signal ?? `code ${code}` }));
@@ -149,8 +151,8 @@ function spawnOnDeno({ program, args, env, hasInput }: Launch): Child {
   const input = hasInput ? child.stdin.getWriter() : undefined;
   return {
     pid: child.pid,
-    stdout: child.stdout,
-    stderr: child.stderr,
+    stdout: readLines(child.stdout),
+    stderr: readLines(child.stderr),
     exited: child.status.then(async ({ code, signal }: Deno.CommandStatus) => {
       await input?.close().catch(() => {});
       return { code, reason: signal ?? `code ${code}` };
@@ -167,13 +169,12 @@ function spawnOnDeno({ program, args, env, hasInput }: Launch): Child {
   };
 }
 
-async function forEachLine(chunks: AsyncIterable<Uint8Array>, use: (line: string) => void): Promise<void> {
-  const decoder = new TextDecoder();
-  let partial = "";
-  for await (const chunk of chunks) {
-    const lines = (partial + decoder.decode(chunk, { stream: true })).split("\n");
-    partial = lines.pop() ?? "";
-    for (const line of lines) use(line);
-  }
-  if (partial !== "") use(partial);
+async function forEachLine(lines: AsyncIterable<string>, use: (line: string) => void): Promise<void> {
+  for await (const line of lines) use(line);
+}
+
+async function* readLines(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
+  const { createInterface } = await import("node:readline");
+  const { Readable } = await import("node:stream");
+  yield* createInterface({ input: Readable.from(chunks), crlfDelay: Infinity });
 }
