@@ -11,6 +11,7 @@
 import { ByteArena } from "./bytes/byte_arena.ts";
 import { ByteReader } from "./bytes/byte_reader.ts";
 import { ByteWriter } from "./bytes/byte_writer.ts";
+import { formatHex, parseHex } from "./bytes/hex.ts";
 import { PackraftError } from "./errors.ts";
 import { MAX_HEADERS_BYTES, MAX_MACHINE_NAME_BYTES } from "./limits.ts";
 import { bytes, list, record, varint } from "./schema.ts";
@@ -91,19 +92,6 @@ export function decodeTraceParent(headers: Uint8Array): TraceParent | undefined 
     traceId: formatHex(reader.raw(TRACE_ID_BYTES)),
     spanId: formatHex(reader.raw(SPAN_ID_BYTES)),
   }));
-}
-
-/** Like `Uint8Array.fromHex`, which Node 20 lacks. */
-function parseHex(digits: string): number[] {
-  if (!/^([0-9a-f]{2})*$/i.test(digits)) {
-    throw new SyntaxError(`expected pairs of hex digits, got "${digits}"`);
-  }
-  return Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
-}
-
-/** Like `bytes.toHex()`, which Node 20 lacks. */
-function formatHex(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
 /** Encodes the name of the sender's state machine as envelope headers. */

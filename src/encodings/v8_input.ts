@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { formatHex } from "../../packraft/mod.ts";
 import { NEWEST_VERSION, OLDEST_VERSION, TAG } from "./v8_tags.ts";
 
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -12,7 +13,6 @@ const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
  */
 const DECODE_CHUNK_LENGTH = 4_096;
 const MAX_VARINT_BYTES = 8;
-const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
 export class V8Input {
   readonly version: number;
@@ -83,9 +83,7 @@ export class V8Input {
 
   /** @param bits the sign and length, if the caller has already read them */
   bigint(bits = this.varint()): bigint {
-    const bytes = this.raw(Math.floor(bits / 2));
-    let digits = "";
-    for (let i = bytes.length - 1; i >= 0; i--) digits += HEX[bytes[i] ?? 0];
+    const digits = formatHex(this.raw(Math.floor(bits / 2)).reverse());
     const magnitude = digits === "" ? 0n : BigInt(`0x${digits}`);
     return bits % 2 === 1 ? -magnitude : magnitude;
   }

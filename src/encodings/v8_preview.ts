@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { formatHex } from "../../packraft/mod.ts";
 import { runToEnd, type Sliced } from "./sliced.ts";
 import { V8Input } from "./v8_input.ts";
 import { decodeV8Number } from "./v8_numbers.ts";
@@ -400,7 +401,7 @@ class Formatter {
         yield;
       }
       const part = shown.subarray(start, start + BUFFER_BYTES_PER_SLICE);
-      this.#write(Array.from(part, (byte) => byte.toString(16).padStart(2, "0")).join(" "));
+      this.#write(formatHex(part, " "));
     }
     this.#write(shown.length < bytes.length ? ` … ${bytes.length} B>` : ">");
   }

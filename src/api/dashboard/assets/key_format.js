@@ -119,7 +119,7 @@ export function tryParseJson(text) {
 /** @param {Exclude<Key, unknown[]>} key */
 export function toHex(key) {
   if (typeof key !== "string") return key.hex ?? key.tuple ?? key.invalid_tuple ?? "";
-  return Array.from(new TextEncoder().encode(key), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return new TextEncoder().encode(key).toHex();
 }
 
 /** @param {string} hex @returns {Key} */

@@ -130,7 +130,7 @@ function validityDates({ nowMs, days }: Validity): { notBefore: Date; notAfter: 
 function serialNumber(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(SERIAL_BYTES));
   bytes[0] = (bytes[0] ?? 0) & 0x7f | 0x40; // a positive number without leading zeros
-  return [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");
+  return bytes.toHex();
 }
 
 function toPem(certificate: X509Certificate): string {
