@@ -35,49 +35,13 @@ const MAX_SKEW_MS = 60_000;
 /** The longest sleep, attempt, or pause after a failure. */
 const MAX_WAIT_MS = 10_000;
 
-/** For each signal, the controllers of the running schedules that it stops. */
-const controllersBySignal = new WeakMap<AbortSignal, Set<AbortController>>();
+/** Node 20.3 has `AbortSignal.any`, but its types omit it. */
+type WithAny = typeof AbortSignal & { any(signals: AbortSignal[]): AbortSignal };
 
 /** Implements `runCron()` on the given clock. */
 export async function runSchedule(client: Client, schedule: Schedule, clock: Clock): Promise<void> {
   checkOptionNames("runCron", schedule, ["name", "pattern", "timeZone", "graceMs", "signal", "onError"]);
-  const controller = new AbortController();
-  const removers = [schedule.signal, client.signal].map((signal) =>
-    signal && forwardAbort(signal, controller)
-  );
-  try {
-    await enqueueRuns(client, schedule, clock, controller.signal);
-  } finally {
-    for (const remove of removers) remove?.();
-  }
-}
-
-/**
- * Aborts `controller` when `signal` is aborted, or now if it already is. Returns a function that cancels
- * this. All schedules share one listener per signal, because Node 20 warns if a signal has more than ten.
- */
-function forwardAbort(signal: AbortSignal, controller: AbortController): () => void {
-  if (signal.aborted) controller.abort();
-  const controllers = controllersBySignal.get(signal) ?? new Set();
-  controllers.add(controller);
-  controllersBySignal.set(signal, controllers);
-  signal.addEventListener("abort", abortSchedules); // adding the same listener again has no effect
-  return () => {
-    controllers.delete(controller);
-    if (controllers.size === 0) signal.removeEventListener("abort", abortSchedules);
-  };
-}
-
-function abortSchedules(this: AbortSignal): void {
-  controllersBySignal.get(this)?.forEach((controller) => controller.abort());
-}
-
-async function enqueueRuns(
-  client: Client,
-  schedule: Schedule,
-  clock: Clock,
-  signal: AbortSignal,
-): Promise<void> {
+  const signal = (AbortSignal as WithAny).any([client.signal, schedule.signal ?? client.signal]);
   const { name, pattern, timeZone, graceMs, onError = console.error } = schedule;
   // Older versions misplace runs when the clocks change. croner exports no version, but 11.1 added this.
   if (!("describe" in Cron.prototype)) {
