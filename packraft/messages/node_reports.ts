@@ -218,6 +218,16 @@ export function findStatusNumber(
   return report.numbers?.find((number) => number.id === id)?.value;
 }
 
+/**
+ * A node's free disk space, or null if unknown. Nodes report unknown as 0, so 0 is trusted only when the disk
+ * is full.
+ */
+export function knownFreeBytes(
+  { freeBytes, writeBlock }: { readonly freeBytes: number; readonly writeBlock: WriteBlock },
+): number | null {
+  return freeBytes === 0 && writeBlock !== "noSpace" ? null : freeBytes;
+}
+
 /** Why a node cannot write to disk. While blocked, it serves reads but acknowledges nothing new. */
 export type WriteBlock =
   | "none"

@@ -35,6 +35,7 @@ testOnLoopback("/metrics is accepted by a third-party parser and reflects the wo
   assertEquals(first("drafty_requests_total", { type: "put" })?.value, "20");
   assertEquals(first("drafty_role", { role: "leader" })?.value, "1");
   assertEquals(first("drafty_keys")?.value, "20");
+  assert(Number(first("drafty_disk_free_bytes")?.value) > 0);
   // This parser keeps only one series of a labelled histogram.
   assert(text.includes('\ndrafty_request_duration_seconds_count{kind="write"} 20\n'), text);
   for (const name of ["commit", "wal_fsync", "apply", "proposal_queue", "event_loop_iteration"]) {
@@ -86,6 +87,16 @@ testOnLoopback("drafty_keys is omitted for a state machine without an item count
   await cluster.start(1, { machine: new Counter() });
   const { text } = await cluster.get(1, "/metrics");
   assertEquals(text.match(/^drafty_(keys|data_bytes) .*/gm), ["drafty_data_bytes 8"]);
+});
+
+Deno.test({
+  name: "free space is omitted from the metrics and the status if it is unknown",
+  permissions: { net: "inherit", read: "inherit", write: "inherit", env: "inherit", sys: false },
+  async fn() {
+    await using node = await HttpNode.start();
+    assertEquals((await node.get("/metrics")).text.match(/^drafty_disk_free_bytes .*/m), null);
+    assertEquals(JSON.parse((await node.get("/v1/status")).text)[0].free_bytes, null);
+  },
 });
 
 testOnLoopback("an etcd method that is not implemented does not count as an internal error", async () => {
