@@ -5,6 +5,7 @@
  */
 import UPLOT from "uplot/dist/uPlot.esm.js" with { type: "text" };
 import UPLOT_STYLE from "uplot/dist/uPlot.min.css" with { type: "text" };
+import UNITS from "../../text/units.js" with { type: "text" };
 import { createSite } from "../web/mod.ts";
 import HTML from "./assets/index.html" with { type: "text" };
 import STYLE from "./assets/style.css" with { type: "text" };
@@ -47,6 +48,7 @@ export const ASSETS = createSite({
   "queue_controls.js": QUEUE_CONTROLS,
   "queues.js": QUEUES,
   "ring.js": RING,
+  "units.js": UNITS,
   "values.js": VALUES,
   "widgets.js": WIDGETS,
 });

@@ -46,7 +46,8 @@ const HEADERS = {
 
 /**
  * Adds the shared files to a page's own. An import from the package `a/b` is rewritten to the file `a_b.js`,
- * because the content security policy forbids an inline import map.
+ * because the content security policy forbids an inline import map. A site is flat, so an import from another
+ * folder loses its path.
  */
 export function createSite(ownFiles: Readonly<Record<string, string>>): Site {
   const files = { ...SHARED_FILES, ...ownFiles };
@@ -54,7 +55,7 @@ export function createSite(ownFiles: Readonly<Record<string, string>>): Site {
     text.replace(/\bfrom ?"([\w/-]+)"/g, (original, specifier: string) => {
       const name = `${specifier.replaceAll("/", "_")}.js`;
       return name in files ? `from ${JSON.stringify(`./${name}`)}` : original;
-    });
+    }).replace(/(?<=\bfrom ")\.\.\/[^"]*\/(?=\w+\.js")/g, "./");
   return new Map(Object.entries(files).map(([name, text]) => [name, resolveImports(text)]));
 }
 

@@ -1,7 +1,5 @@
 /** The dashboard of a real node, over HTTP. */
-import { assertEquals, assertMatch } from "@std/assert";
-import { duration, size } from "../../../src/api/dashboard/assets/format.js";
-import { formatDuration, formatSize } from "../../../src/text/mod.ts";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { testOnLoopback } from "../../support/loopback.ts";
 import { HttpCluster, HttpNode } from "../../support/api/http_node.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
@@ -24,24 +22,17 @@ testOnLoopback(
     const files = [...Deno.readDirSync(ASSETS)].map(({ name }) => name).filter((name) =>
       name !== "index.html"
     );
-    for (const name of [...files, "base.css", "preact.js", "preact_hooks.js", "uplot.js"]) {
+    const served = [...files, "base.css", "preact.js", "preact_hooks.js", "units.js", "uplot.js"];
+    for (const name of served) {
       const { status, text } = await node.get(`/dashboard/${name}`);
       assertEquals(status, 200, name);
-      assertEquals(
-        text.match(/^import.*?from ?"\w[^"]*"/m),
-        null,
-        `${name} has an unresolved package import`,
-      );
+      for (const [, path] of text.matchAll(/^(?:import|export|\}).*?from ?"([^"]*)"/gm)) {
+        assert(served.some((file) => path === `./${file}`), `${name} imports ${path}, which is not served`);
+      }
     }
     assertEquals((await node.get("/dashboard/none.js")).status, 404);
   },
 );
-
-Deno.test("the dashboard writes durations and sizes as the CLI does", () => {
-  for (let value = 0; value < 1e15; value = Math.ceil(1.01 * value + 1)) {
-    assertEquals([duration(value), size(value)], [formatDuration(value), formatSize(value)]);
-  }
-});
 
 testOnLoopback("the overview includes unreachable members", async () => {
   await using node = await HttpNode.start(2, { adviseOnCluster: ({ code }) => `custom advice for ${code}` });

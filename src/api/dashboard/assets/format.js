@@ -1,8 +1,9 @@
 /**
- * Display formatting. `duration` and `size` follow `src/text/phrases.ts`, which a browser cannot load.
+ * Display formatting.
  *
  * @module
  */
+export { formatDuration as duration, formatSize as size } from "../../../text/units.js";
 
 const NUMBER = new Intl.NumberFormat("en");
 
@@ -20,34 +21,6 @@ export function count(value) {
  */
 export function pluralize(value, singular, plural) {
   return `${count(value)} ${value === 1 ? singular : plural}`;
-}
-
-/**
- * Formats a duration, such as "310 ms", "4.2 s", "12 min", "5 h" or "3 days".
- * @param {number} ms
- */
-export function duration(ms) {
-  if (ms < 1_000) return `${Math.round(ms)} ms`;
-  if (ms < 9_950) return `${(ms / 1_000).toFixed(1)} s`;
-  if (ms < 90_000) return `${Math.round(ms / 1_000)} s`;
-  if (ms < 90 * 60_000) return `${Math.round(ms / 60_000)} min`;
-  const hours = ms / 3_600_000;
-  return hours < 48 ? `${Math.round(hours)} h` : `${Math.round(hours / 24)} days`;
-}
-
-/**
- * Formats a size in decimal units, such as "512 B" or "1.2 MB".
- * @param {number} bytes
- */
-export function size(bytes) {
-  const units = ["B", "kB", "MB", "GB", "TB"];
-  let value = bytes;
-  let unit = 0;
-  while (value >= 1_000 && unit < units.length - 1) {
-    value /= 1_000;
-    unit++;
-  }
-  return `${unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }
 
 /**
