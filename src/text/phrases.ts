@@ -1,5 +1,5 @@
 /**
- * Counts and lists in English.
+ * Counts, lists and errors in English.
  *
  * @module
  */
@@ -28,4 +28,9 @@ export function pluralize(count: number, one: string, several: string): string {
 /** "1 write", "3 writes", "2 entries". */
 export function formatCount(count: number, noun: string, plural = `${noun}s`): string {
   return `${count} ${pluralize(count, noun, plural)}`;
+}
+
+/** An error's message, without the OS error number, operation and path that Deno appends. */
+export function errorMessage(error: unknown): string {
+  return (error instanceof Error ? error.message : String(error)).replace(/ \(os error \d+\).*$/s, "");
 }

@@ -6,9 +6,10 @@
  */
 import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
 import { WireType } from "@bufbuild/protobuf/wire";
+import { readU32 } from "../../../packraft/bytes/byte_reader.ts";
 import { ByteWriter, MAX_COMMAND_BYTES, varintBytes } from "../../../packraft/mod.ts";
 import { countFields } from "../http/limits/protobuf.ts";
-import { type Fields, readU32 } from "../../net/http/mod.ts";
+import type { Fields } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
 import {
   Deferred,

@@ -5,7 +5,7 @@
  */
 import type { ClientPlatform } from "../../client/mod.ts";
 import { IS_WINDOWS } from "../../platform/operating_system.ts";
-import { decodeTextFile, TextFileDecoder } from "../../text/mod.ts";
+import { decodeTextFile, errorMessage, TextFileDecoder } from "../../text/mod.ts";
 import { CommandError } from "../errors.ts";
 import { escapeForTerminal } from "../formats/render.ts";
 import { atomicWriteBytes, outputChunks } from "./output_chunks.ts";
@@ -56,11 +56,12 @@ export class IoError extends CommandError {
   override readonly name = "IoError";
 
   constructor(what: string, cause: unknown, hint: string) {
-    const message = cause instanceof Error ? cause.message : String(cause);
     // Replace Deno's message for a missing permission. It suggests an --allow flag, which drafty does not
     // accept.
-    const reason = cause instanceof Deno.errors.NotCapable ? "not allowed by Deno's permissions" : message;
-    super("ioFailed", `${what}: ${reason.replace(/ \(os error \d+\).*$/s, "")}; ${hint}`, { cause });
+    const reason = cause instanceof Deno.errors.NotCapable
+      ? "not allowed by Deno's permissions"
+      : errorMessage(cause);
+    super("ioFailed", `${what}: ${reason}; ${hint}`, { cause });
   }
 }
 

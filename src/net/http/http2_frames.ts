@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { readU32 } from "../../../packraft/bytes/byte_reader.ts";
 import { ByteWriter } from "../../../packraft/mod.ts";
 
 export const PREFACE = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
@@ -167,8 +168,4 @@ export function stripPadding({ flags, payload }: Frame, minBytes = 0): Uint8Arra
   const end = payload.length - payload[0]!;
   if (end <= minBytes) throw new ConnectionFailure("protocolError", "padding exceeds the frame");
   return payload.subarray(1, end);
-}
-
-export function readU32(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! << 24 | bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!) >>> 0;
 }

@@ -6,7 +6,6 @@
 export { WRITE_BYTES } from "./exchange.ts";
 export { REASON_PHRASES } from "./http1.ts";
 export { MAX_STREAMS } from "./http2.ts";
-export { readU32 } from "./http2_frames.ts";
 export { badRequest, ERROR_CODES, HttpError, overloaded, toHttpError } from "./http_error.ts";
 export { HttpListener, type HttpListenerOptions, type HttpService } from "./listener.ts";
 export {

@@ -4,21 +4,14 @@
  * @module
  */
 import { setImmediate } from "node:timers/promises";
+import { readU32 } from "../../../packraft/bytes/byte_reader.ts";
 import { ByteWriter } from "../../../packraft/mod.ts";
 import { ANONYMOUS } from "../../../src/auth/mod.ts";
 import { readBody } from "../../../src/api/http/limits/body_reader.ts";
 import { type HttpHandler, HttpListener } from "../../../src/net/http/mod.ts";
 import { decodeLatin1 } from "../../../src/net/http/fields.ts";
 import { HpackDecoder } from "../../../src/net/http/hpack.ts";
-import {
-  ERROR,
-  FLAG,
-  FRAME,
-  type Frame,
-  FrameReader,
-  PREFACE,
-  readU32,
-} from "../../../src/net/http/http2_frames.ts";
+import { ERROR, FLAG, FRAME, type Frame, FrameReader, PREFACE } from "../../../src/net/http/http2_frames.ts";
 import type { AcceptFailure, ByteStream, Capacity, Port } from "../../../src/runtime/mod.ts";
 import {
   EventQueue,

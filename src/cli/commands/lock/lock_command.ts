@@ -4,6 +4,7 @@
  * @module
  */
 import { type Lock, LockBusyError, type LockHolder } from "../../../client/mod.ts";
+import { errorMessage } from "../../../text/mod.ts";
 import { flag, option } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
@@ -222,8 +223,4 @@ function start({ program, args }: CommandLine, token: string, guard: ProcessGuar
     void guard.dismiss();
     throw new UsageError(`cannot run ${program}: ${errorMessage(error)}; specify an executable after --`);
   }
-}
-
-function errorMessage(error: unknown): string {
-  return error instanceof Error ? error.message.replace(/ \(os error \d+\).*$/s, "") : String(error);
 }
