@@ -110,11 +110,12 @@ export function draftyDriver(program: string): Driver {
         "restore",
         backupPath(task),
         `${backupPath(task)}.restored`,
+        "--ignore-running",
       ], {});
       return Math.min(task.count, Number(/restored (\d+) keys/.exec(text)?.[1]));
     },
     listQueue: async (task) =>
-      (await run(task, ["queue", "list", QUEUE, "--state=ready", `--limit=${task.count}`, "--json"])).lines -
+      (await run(task, ["queue", "list", QUEUE, "--state=ready", "--json"])).lines -
       2,
     purgeQueue: async (task) => firstNumber(await run(task, ["queue", "purge", QUEUE, "--yes"])),
     deleteRange: async (task) => firstNumber(await run(task, ["delete", "--prefix", PREFIX, "--yes"])),

@@ -18,7 +18,6 @@ import {
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import {
   type ByteWriter,
-  formatVersionstamp,
   MAX_CHECKS,
   MAX_MUTATIONS,
   MAX_RANGES,
@@ -205,8 +204,11 @@ function toWireEntry({ key, value, encoding, version }: StoredEntry) {
   return { key, value, encoding: WIRE_ENCODINGS[encoding], versionstamp: encodeVersionstamp(version) };
 }
 
+/** The version as a big-endian 64-bit integer, and two zero bytes. */
 function encodeVersionstamp(version: number): Uint8Array {
-  return Uint8Array.fromHex(formatVersionstamp(version));
+  const bytes = new Uint8Array(10);
+  for (let at = 7; version > 0; at--, version = Math.floor(version / 256)) bytes[at] = version % 256;
+  return bytes;
 }
 
 function decodeOrReject<Message>(name: string, decode: () => Message): Message {
