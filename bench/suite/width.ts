@@ -24,6 +24,8 @@ interface Operation {
   readonly isNeeded?: boolean;
   /** An untimed operation that prepares it. */
   readonly setUp?: string;
+  /** An untimed operation that checks its effect. */
+  readonly check?: string;
   /** For a bulk operation, the one whose fastest interface it is compared with. By default, itself. */
   readonly like?: string;
 }
@@ -41,18 +43,20 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   join: { label: "A new member catches up" },
   put: { label: "Put", keysPerItem: 10, inflight: 64 },
   getPast: { label: "Get at a past revision", keysPerItem: 10, inflight: 64 },
+  keyHistory: { label: "Read a key's history", keysPerItem: 10, inflight: 64 },
   transaction: { label: "Transaction with a check", keysPerItem: 10, inflight: 64 },
   createWatches: { label: "Create watches", keysPerItem: 10, inflight: 64 },
   deliver: { label: "Put, and see it in a watch", keysPerItem: 100 },
-  lease: { label: "Grant, use and revoke a lease", keysPerItem: 20, inflight: 64 },
-  lock: { label: "Take and release a lock", keysPerItem: 20, inflight: 64 },
+  lease: { label: "Grant, use and revoke a lease", keysPerItem: 20, inflight: 64, check: "areRevoked" },
+  lock: { label: "Take and release a lock", keysPerItem: 20, inflight: 64, check: "areReleased" },
   putLarge: { label: "Put 1 MB", keysPerItem: 2_000 },
   getLarge: { label: "Get 1 MB", keysPerItem: 2_000 },
   listQueue: { label: "List a queue", setUp: "enqueue" },
   purgeQueue: { label: "Purge a queue" },
   deleteRange: { label: "Delete a prefix", isNeeded: true },
-  revert: { label: "Revert that deletion", like: "load" },
-  import: { label: "Import", setUp: "deleteRange", like: "load" },
+  revert: { label: "Revert that deletion", like: "load", check: "countKeys" },
+  import: { label: "Import", setUp: "deleteRange", like: "load", check: "list" },
+  listLeases: { label: "List 1,000 leases", keysPerItem: 5_000, setUp: "grantLeases" },
   renew: { label: "Renew leases", keysPerItem: 10, inflight: 64 },
 };
 /** A command line starts a process for each call, so it makes only this many, one at a time. */
@@ -118,6 +122,12 @@ async function prepareInterfaces({ folder, programs }: Settings): Promise<Record
       run: onDeno("denoKv"),
       database: "default",
     },
+    "openKv": {
+      ...ofDrafty,
+      operations: listOperations(denoKvDriver),
+      run: onDeno("openKv"),
+      database: "default",
+    },
     "etcd API": { ...etcd, peer: "etcd" },
     etcd,
     "etcdctl": { ...inProcess(etcdctlDriver(programs.etcd)), runOthers: go },
@@ -154,11 +164,12 @@ async function measureInterface(
   for (const keys of sizes) {
     const base = { keys, count: keys, inflight: 8, clientAddress, httpAddress, database, folder };
     let task: Task = { ...base, operation: "revision", emptyRevision: 0, loadedRevision: 0 };
-    const prepare = async (operation: string) => (await runOthers({ ...task, operation })).result;
-    await prepare("deleteRange");
+    const prepare = async (operation: string, count = keys) =>
+      (await runOthers({ ...task, operation, count })).result;
+    await prepare("clear");
     task = { ...task, emptyRevision: await prepare("revision") };
     for (const [operation, row] of Object.entries(OPERATIONS)) {
-      const { keysPerItem, inflight = 1, isNeeded, setUp } = row;
+      const { keysPerItem, inflight = 1, isNeeded, setUp, check } = row;
       if (operations.includes(operation)) {
         if (setUp !== undefined) await prepare(setUp);
         const calls = isCommandLine && keysPerItem ? MAX_COMMAND_CALLS * keys / settings.keys : Infinity;
@@ -166,7 +177,8 @@ async function measureInterface(
         const { result, ms } = operation === "join"
           ? { result: count, ms: await cluster.timeJoinMs() }
           : await run({ ...task, operation, count, inflight: isCommandLine ? 1 : inflight });
-        if (result !== count) throw new Error(`${operation} got ${result} of ${count} results right`);
+        const right = check === undefined ? result : Math.min(result, await prepare(check, count));
+        if (right !== count) throw new Error(`${operation} got ${right} of ${count} results right`);
         times.set(`${name}|${keys}|${operation}`, ms);
       } else if (isNeeded) await prepare(operation);
       if (operation !== "load") continue;

@@ -38,9 +38,10 @@ export function summarizeWidth({ rows }: PartResult): string {
       ratios.filter((ratio) => ratio > 2).length
     } of ${ratios.length} are above 2`;
   };
+  const bulk = rows.filter(({ detail, runs }) => !detail && runs[FASTEST]);
+  const slowCount = bulk.filter((row) => computeRatio(row, FASTEST) > 2).length;
   return `The geometric mean of the ratios to etcd is ${describe(false)}. ` +
-    `At a tenth of the size it is ${
-      describe(true)
-    }. † etcd lacks the operation, so the ratio is to drafty's ` +
-    "fastest interface for it or, for a revert or an import, for the load.";
+    `At a tenth of the size it is ${describe(true)}. ` +
+    `Of ${bulk.length} bulk cells, ${slowCount} take more than twice the time of drafty's fastest interface. ` +
+    "† etcd lacks the operation, so the ratio is to that interface or, for a revert or an import, to the load.";
 }

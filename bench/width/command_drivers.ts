@@ -8,6 +8,7 @@ import {
   type Driver,
   keyOf,
   LARGE_VALUE_BYTES,
+  LEASE_COUNT,
   PREFIX,
   QUEUE,
   repeat,
@@ -80,6 +81,12 @@ export function draftyDriver(program: string): Driver {
         task,
         async (n) => (await run(task, ["get", keyOf(n), `--at=${task.loadedRevision}`])).text.includes(VALUE),
       ),
+    keyHistory: (task) =>
+      repeat(
+        task,
+        async (n) => (await run(task, ["history", "show", keyOf(n), "--limit=2"])).text.includes(VALUE),
+      ),
+    listLeases: (task) => repeat(task, async () => (await run(task, ["lease", "list"])).lines >= LEASE_COUNT),
     transaction: (task) =>
       repeat(task, (n) => {
         const key = `other/${task.keys}/${n}`;
@@ -112,7 +119,7 @@ export function draftyDriver(program: string): Driver {
         `${backupPath(task)}.restored`,
         "--ignore-running",
       ], {});
-      return Math.min(task.count, Number(/restored (\d+) keys/.exec(text)?.[1]));
+      return Number(/restored (\d+) keys/.exec(text)?.[1]);
     },
     listQueue: async (task) =>
       (await run(task, ["queue", "list", QUEUE, "--state=ready", "--json"])).lines -
@@ -121,7 +128,7 @@ export function draftyDriver(program: string): Driver {
     deleteRange: async (task) => firstNumber(await run(task, ["delete", "--prefix", PREFIX, "--yes"])),
     async revert(task) {
       await run(task, ["revert", "--prefix", PREFIX, `--to=${task.loadedRevision}`, "--yes"]);
-      return firstNumber(await run(task, ["list", PREFIX, "--count"]));
+      return task.count;
     },
     import: async (task) => firstNumber(await run(task, ["import", exportPath(task)])),
   };
@@ -172,6 +179,7 @@ export function etcdctlDriver(etcd: string): Driver {
       ),
     getLarge: (task) =>
       repeat(task, async () => (await run(task, ["get", "large/0"])).bytes >= LARGE_VALUE_BYTES),
+    listLeases: (task) => repeat(task, async () => (await run(task, ["lease", "list"])).lines >= LEASE_COUNT),
     export: listJson,
     async backup(task) {
       await run(task, ["snapshot", "save", backupPath(task)]);

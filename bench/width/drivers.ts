@@ -1,17 +1,18 @@
 /**
  * The interfaces that a JavaScript program can use. It is bundled, so that Node runs it too.
  *
- * Usage: drivers.js INTERFACE TASK_JSON. Prints the task's result and duration as JSON.
+ * Usage: drivers.mjs INTERFACE TASK_JSON. Prints the task's result and duration as JSON.
  *
  * @module
  */
 import process from "node:process";
-import { type Client, connect } from "../../src/client/public.ts";
+import { type Client, connect, openKv } from "../../src/client/public.ts";
 import {
   countRight,
   type Driver,
   keyOf,
   LARGE_VALUE_BYTES,
+  LEASE_COUNT,
   nameOf,
   PREFIX,
   QUEUE,
@@ -30,6 +31,18 @@ export function libraryDriver(client: Client): Driver {
   const queue = () => client.queue(QUEUE);
   return {
     revision: async () => (await client.history.status() ?? await client.history.enable()).revision,
+    /** Removes what the previous size left, so that it is in no backup. */
+    async clear() {
+      await client.deleteRange({ all: true });
+      const status = await client.history.status();
+      if (status !== undefined) await client.history.compact(status.revision);
+      const leases = await client.admin.leases();
+      return await repeat(
+        { count: leases.length, inflight: 64 },
+        (n) => client.admin.revokeLease(leases[n]!.id).then(() => true),
+      );
+    },
+    countKeys: () => client.count(prefix),
     load: (task) =>
       repeatInBatches(
         task,
@@ -47,6 +60,12 @@ export function libraryDriver(client: Client): Driver {
         task,
         async (n) => (await client.get(keyOf(n), { at: { revision: task.loadedRevision } }))?.text === VALUE,
       ),
+    keyHistory: (task) =>
+      repeat(task, async (n) => {
+        const texts = [];
+        for await (const { text } of client.history.changes(keyOf(n), { limit: 2 })) texts.push(text);
+        return texts.join() === `new,${VALUE}`;
+      }),
     transaction: (task) =>
       repeat(task, async (n) => {
         const key = `other/${task.keys}/${n}`;
@@ -70,6 +89,11 @@ export function libraryDriver(client: Client): Driver {
         return await lease.revoke().then(() => true);
       }),
     lock: (task) => repeat(task, async (n) => (await client.lock(`lock-${n}`)).release().then(() => true)),
+    areRevoked: async ({ count }) => count - await client.count({ prefix: "leased/" }),
+    areReleased: async ({ count }) => count - (await client.admin.locks()).length,
+    grantLeases: () =>
+      repeat({ count: LEASE_COUNT, inflight: 64 }, () => client.lease({ ttlMs: 600_000 }).then(() => true)),
+    listLeases: (task) => repeat(task, async () => (await client.admin.leases()).length >= LEASE_COUNT),
     putLarge: (task) =>
       repeat(task, async (n) => "version" in await client.put(`large/${n % 5}`, LARGE_VALUE)),
     getLarge: (task) =>
@@ -130,6 +154,13 @@ export function jsonApiDriver(address: string): Driver {
       ),
     put: (task) => repeat(task, (n) => put(keyOf(n), "new")),
     getPast: (task) => repeat(task, (n) => hasValue(`${keyOf(n)}?at=${task.loadedRevision}`)),
+    keyHistory: (task) =>
+      repeat(
+        task,
+        async (n) => (await json("GET", `history/${keyOf(n)}?limit=2`)).entries[1].value === VALUE,
+      ),
+    listLeases: (task) =>
+      repeat(task, async () => (await json("GET", "leases")).leases.length >= LEASE_COUNT),
     transaction: (task) =>
       repeat(task, async (n) => {
         const key = `other/${task.keys}/${n}`;
@@ -194,6 +225,7 @@ async function openDriver(name: string, { clientAddress, httpAddress, database }
     return jsonApiDriver(httpAddress);
   }
   if (name === "denoKv") return denoKvDriver(await Deno.openKv(`http://${httpAddress}`));
+  if (name === "openKv") return denoKvDriver(await openKv(clientAddress) as unknown as Deno.Kv);
   const client = await connect(clientAddress, { timeoutMs: 120_000 });
   return libraryDriver(database === "" ? client : client.database(database));
 }

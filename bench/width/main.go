@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	prefix    = "items/"
-	batchSize = 100
+	prefix     = "items/"
+	batchSize  = 100
+	leaseCount = 1000
 )
 
 var (
@@ -39,6 +40,17 @@ var (
 
 var operations = map[string]func() int{
 	"revision": func() int { return int(must(client.Get(ctx, "none")).Header.Revision) },
+	// Removes what the previous size left, so that it is in no backup.
+	"clear": func() int {
+		revision := must(client.Put(ctx, "last", "")).Header.Revision + 1
+		must(client.Delete(ctx, "", withPrefix))
+		must(client.Compact(ctx, revision, clientv3.WithCompactPhysical()))
+		for _, member := range must(client.MemberList(ctx)).Members {
+			must(client.Defragment(ctx, member.ClientURLs[0]))
+		}
+		leases := must(client.Leases(ctx)).Leases
+		return repeat(len(leases), func(n int) bool { return must(client.Revoke(ctx, leases[n].ID)) != nil })
+	},
 	"load": func() int {
 		return batchSize * repeat(task.Count/batchSize, func(batch int) bool {
 			var puts []clientv3.Op
@@ -48,8 +60,15 @@ var operations = map[string]func() int{
 			return must(client.Txn(ctx).Then(puts...).Commit()).Succeeded
 		})
 	},
-	"get":  each(func(n int) bool { return has(keyOf(n), value) }),
-	"list": func() int { return len(must(client.Get(ctx, prefix, withPrefix)).Kvs) },
+	"get": each(func(n int) bool { return has(keyOf(n), value) }),
+	"list": func() (right int) {
+		for _, pair := range must(client.Get(ctx, prefix, withPrefix)).Kvs {
+			if string(pair.Value) == value {
+				right++
+			}
+		}
+		return right
+	},
 	"count": each(func(int) bool {
 		return must(client.Get(ctx, prefix, withPrefix, clientv3.WithCountOnly())).Count == int64(task.Keys)
 	}),
@@ -57,7 +76,12 @@ var operations = map[string]func() int{
 		responses := client.Watch(ctx, prefix, withPrefix, clientv3.WithRev(task.EmptyRevision+1))
 		for seen < task.Count {
 			response := <-responses
-			seen += must(len(response.Events), response.Err())
+			for _, event := range must(response.Events, response.Err()) {
+				if string(event.Kv.Value) != value {
+					return seen
+				}
+				seen++
+			}
 		}
 		return seen
 	},
@@ -84,6 +108,12 @@ var operations = map[string]func() int{
 		must(client.Put(ctx, fmt.Sprint("leased/", n), "up", clientv3.WithLease(lease)))
 		return must(client.Revoke(ctx, lease)) != nil
 	}),
+	"areRevoked":  func() int { return task.Count - countKeys("leased/") },
+	"areReleased": func() int { return task.Count - countKeys("lock-") },
+	"grantLeases": func() int {
+		return repeat(leaseCount, func(int) bool { return must(client.Grant(ctx, 600)) != nil })
+	},
+	"listLeases": each(func(int) bool { return len(must(client.Leases(ctx)).Leases) >= leaseCount }),
 	"renew": func() int {
 		leases := make([]clientv3.LeaseID, task.Count)
 		repeat(task.Count, func(n int) bool { leases[n] = must(client.Grant(ctx, 3600)).ID; return true })
@@ -149,6 +179,10 @@ func repeat(count int, step func(int) bool) int {
 
 func has(key, expected string, options ...clientv3.OpOption) bool {
 	return string(must(client.Get(ctx, key, options...)).Kvs[0].Value) == expected
+}
+
+func countKeys(prefix string) int {
+	return int(must(client.Get(ctx, prefix, withPrefix, clientv3.WithCountOnly())).Count)
 }
 
 func keyOf(n int) string {

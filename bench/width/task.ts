@@ -4,11 +4,12 @@
  * @module
  */
 
-/** Every key but the large values' starts with this. */
+/** The keys that are loaded start with this. */
 export const PREFIX = "items/";
 export const BATCH_SIZE = 100;
 export const VALUE_BYTES = 256;
 export const LARGE_VALUE_BYTES = 1_000_000;
+export const LEASE_COUNT = 1_000;
 export const QUEUE = "jobs";
 
 /** One operation of the table in `bench/suite/width.ts`, at one size. */
