@@ -165,7 +165,8 @@ Deno.test("a watch starts from the node's own state, unless that may lack its ac
   };
   assertEquals(await create({}), 0);
   assertEquals(await create({ ageMs: undefined }), 1, "it has not caught up since it started");
-  assertEquals(await create({ ageMs: 60_000, isOutOfSync: true }), 1);
+  assertEquals(await create({ isCutOff: true }), 1, "nor has it now");
+  assertEquals(await create({ ageMs: 60_000 }), 0);
   session.close();
 });
 

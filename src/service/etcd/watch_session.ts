@@ -110,13 +110,10 @@ export class WatchSession<Event extends { readonly length: number }> {
     this.store.authorize("watch", { database: ETCD_DATABASE, keys: [], ranges: [spec], afterVersion: 0 });
     // As in etcd, a watch starts from this node's state, which a stale read brings up to the writes that the
     // node has acknowledged. That does not cover an earlier process's, so a node that has not caught up since
-    // it started, or lags far behind, first learns the current revision. Without a quorum it cannot
-    // (`orLocal`).
-    const { ageMs, isOutOfSync } = reader.backend.view;
-    const options = {
-      stale: Boolean(request.startRevision) || (ageMs !== undefined && !isOutOfSync),
-      orLocal: true,
-    };
+    // it started first learns the current revision, even if that must wait for a quorum.
+    const options = request.startRevision
+      ? { stale: true, orLocal: true }
+      : { stale: reader.backend.view.ageMs !== undefined };
     await reader.read(options, () => this.#isClosed ? undefined : this.#add(request, spec));
   }
 

@@ -31,7 +31,6 @@ export interface ServiceBackend {
     | "isCutOff"
     | "isStateComplete"
     | "ageMs"
-    | "isOutOfSync"
   >;
   /**
    * Whether this node rejects reads and watches, so that clients use another node. See `Replica.cannotServe`.
