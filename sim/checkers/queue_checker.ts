@@ -27,7 +27,7 @@ import {
   SUSPECT_LAPSES,
 } from "../../packraft/mod.ts";
 import { QueueKeys, type QueueState, toQueueState } from "../../src/encodings/mod.ts";
-import type { Store } from "../../src/kv/mod.ts";
+import { checkQuotaResult, type Store } from "../../src/kv/mod.ts";
 import { LoggedCommand, type WriteResult } from "../../src/state_machine/mod.ts";
 import { Violation } from "./violation.ts";
 
@@ -78,7 +78,7 @@ export class QueueChecker {
     if (result?.kind !== "done" || result.index !== entry.index) return;
     const { command } = new LoggedCommand(entry);
     const { atomic, configureQueue, consume } = STORE_COMMANDS;
-    if (command[0] !== 0) return;
+    if (command[0] !== 0 || checkQuotaResult(result.result) !== undefined) return;
     const [fields, outcome] = [new ByteReader(command, 2), new ByteReader(result.result)];
     if (command[1] === atomic.number) this.#onAtomic(atomic.schema.read(fields), outcome);
     if (command[1] === configureQueue.number) this.#onConfigure(configureQueue.schema.read(fields));
