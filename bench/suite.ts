@@ -12,7 +12,7 @@ import { interrupts } from "../src/cli/commands/demo/local_cluster.ts";
 import { readLines } from "../src/cli/terminal/lines.ts";
 import { build } from "../tools/build.ts";
 import { findFileSystem } from "./suite/host.ts";
-import { run, type Sample, type Settings } from "./suite/measurement.ts";
+import { type Report, run, type Settings } from "./suite/measurement.ts";
 import { PARTS } from "./suite/parts.ts";
 import { formatForTerminal, renderFiles } from "./suite/report.ts";
 import { addSample, formatValue, type PartResult, type Results } from "./suite/results.ts";
@@ -107,7 +107,7 @@ async function describeRun({ rounds, timing, keys, folder }: Settings) {
 }
 
 /** Runs a part in its own process group, so that a crash or hang leaves nothing behind to disturb the next. */
-async function* runPart(name: string, settings: Settings): AsyncGenerator<Sample> {
+async function* runPart(name: string, settings: Settings): AsyncGenerator<Report> {
   const inherited = Object.entries(Deno.env.toObject()).filter(([name]) => !/^(DRAFTY|ETCD)_/.test(name));
   const child = new Deno.Command(Deno.execPath(), {
     args: ["run", "--allow-all", `${ROOT}bench/suite/parts.ts`, name, JSON.stringify(settings)],
@@ -199,6 +199,10 @@ async function main(): Promise<void> {
       const etcdVersion = needsEtcd ? await prepareEtcd(settings) : undefined;
       const result: PartResult = { title, ...provenance, artifact, etcdVersion, rows: [], errors: [] };
       for await (const sample of runPart(name, settings)) {
+        if ("progress" in sample) {
+          log(`${name}: ${sample.progress}`);
+          continue;
+        }
         addSample(result, sample);
         if ("error" in sample) log(`${name} failed: ${sample.error}`);
         else if (!sample.metric.detail) {

@@ -67,13 +67,15 @@ export interface Metric {
   readonly detail?: boolean;
 }
 
-/** What a part's process reports to the suite, as a line of JSON. */
 export type Sample =
   | { readonly metric: Metric; readonly side: string; readonly value: number }
   | { readonly error: string };
 
-export function report(sample: Sample): void {
-  console.log(JSON.stringify(sample));
+/** What a part's process reports to the suite, as a line of JSON. The suite kills a part that stays silent. */
+export type Report = Sample | { readonly progress: string };
+
+export function report(line: Report): void {
+  console.log(JSON.stringify(line));
 }
 
 /** Measures each side in turn. Odd rounds reverse the order, to cancel out drift in the host's speed. */

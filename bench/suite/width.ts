@@ -86,7 +86,7 @@ export async function measureWidth(settings: Settings): Promise<void> {
     const times: Times = new Map();
     const order = round % 2 === 0 ? Object.entries(interfaces) : Object.entries(interfaces).reverse();
     for (const [name, each] of order) {
-      console.error(`        width: round ${round + 1}: ${name}`);
+      report({ progress: `round ${round + 1} of ${settings.rounds}: ${name}` });
       await measureInterface(settings, name, each, [settings.keys / 20, ...sizes], times)
         .catch((error) => report({ error: `${name}, round ${round + 1}: ${error}` }));
     }
@@ -169,8 +169,9 @@ async function measureInterface(
     await prepare("clear");
     task = { ...task, emptyRevision: await prepare("revision") };
     for (const [operation, row] of Object.entries(OPERATIONS)) {
-      const { keysPerItem, inflight = 1, isNeeded, setUp, check } = row;
+      const { label, keysPerItem, inflight = 1, isNeeded, setUp, check } = row;
       if (operations.includes(operation)) {
+        if (keys === settings.keys) report({ progress: `  ${label}` });
         if (setUp !== undefined) await prepare(setUp);
         const calls = isCommandLine && keysPerItem ? MAX_COMMAND_CALLS * keys / settings.keys : Infinity;
         const count = Math.ceil(Math.min(keys / (keysPerItem ?? 1), calls));
