@@ -200,14 +200,19 @@ function reportTimes(
   const own = Object.entries(interfaces).filter(([, { peer }]) => peer !== undefined);
   const find = (name: string | undefined, operation: string) => times.get(`${name}|${keys}|${operation}`);
   for (const [operation, { label, like = operation, keysPerItem = 1 }] of Object.entries(OPERATIONS)) {
-    const fastestMs = Math.min(...own.map(([name]) => find(name, like) ?? Infinity));
+    const isBulk = keysPerItem === 1;
+    // A command line makes fewer small calls than the other interfaces, so its time is not comparable.
+    const rivals = own.filter(([, { isCommandLine }]) => isBulk || !isCommandLine).map(([name]) => name);
+    const fastestMs = Math.min(...rivals.map((name) => find(name, like) ?? Infinity));
     for (const [name, { peer }] of own) {
       const [value, peerMs] = [find(name, operation), find(peer, operation)];
       if (value === undefined) continue;
       const metric = { name: `${label}; ${name}; ${keys} keys`, unit: "ms", detail } as const;
       report({ metric, side: "drafty", value });
       if (peerMs !== undefined) report({ metric, side: "etcd", value: peerMs });
-      if (keysPerItem === 1) report({ metric, side: FASTEST, value: fastestMs });
+      if (rivals.includes(name) && (isBulk || peerMs === undefined)) {
+        report({ metric, side: FASTEST, value: fastestMs });
+      }
     }
   }
 }

@@ -5,18 +5,20 @@
  */
 import { computeRatio, formatValue, median, type PartResult, type Row } from "./results.ts";
 
-/** The side that has the time of drafty's fastest interface for a bulk operation. */
+/** The side that has the time of drafty's fastest interface for a bulk operation, or one that etcd lacks. */
 export const FASTEST = "fastest interface";
 
 /** A row per operation and a column per interface, at the larger size. */
-export function tabulateWidth({ rows }: PartResult): [head: string[], rows: string[][]] {
+export function tabulateWidth({ rows }: Pick<PartResult, "rows">): [head: string[], rows: string[][]] {
   const main = rows.filter(({ detail }) => !detail);
   const listNames = (at: number) => [...new Set(main.map(({ name }) => name.split("; ")[at]!))];
   const [operations, interfaces] = [listNames(0), listNames(1)];
   const formatCell = (row: Row | undefined) => {
     if (row === undefined) return "–";
-    const ratio = computeRatio(row, row.runs.etcd ? "etcd" : FASTEST).toPrecision(2);
-    return `${formatValue(median(row, "drafty"), "")} (${Number(ratio)}${row.runs.etcd ? "×" : "×†"})`;
+    const time = formatValue(median(row, "drafty"), "");
+    const peer = ["etcd", FASTEST].find((side) => row.runs[side]);
+    if (peer === undefined) return time;
+    return `${time} (${Number(computeRatio(row, peer).toPrecision(2))}${peer === "etcd" ? "×" : "×†"})`;
   };
   return [
     ["Milliseconds (× etcd's)", ...interfaces],
@@ -38,10 +40,11 @@ export function summarizeWidth({ rows }: PartResult): string {
       ratios.filter((ratio) => ratio > 2).length
     } of ${ratios.length} are above 2`;
   };
-  const bulk = rows.filter(({ detail, runs }) => !detail && runs[FASTEST]);
-  const slowCount = bulk.filter((row) => computeRatio(row, FASTEST) > 2).length;
+  const compared = rows.filter(({ detail, runs }) => !detail && runs[FASTEST]);
+  const slowCount = compared.filter((row) => computeRatio(row, FASTEST) > 2).length;
   return `The geometric mean of the ratios to etcd is ${describe(false)}. ` +
     `At a tenth of the size it is ${describe(true)}. ` +
-    `Of ${bulk.length} bulk cells, ${slowCount} take more than twice the time of drafty's fastest interface. ` +
+    `Of ${compared.length} cells with a bulk operation or a †, ${slowCount} take more than twice the time of ` +
+    "drafty's fastest interface. " +
     "† etcd lacks the operation, so the ratio is to that interface or, for a revert or an import, to the load.";
 }

@@ -11,6 +11,7 @@ import {
   type Row,
 } from "../../bench/suite/results.ts";
 import { addTargets } from "../../bench/suite/targets.ts";
+import { FASTEST, tabulateWidth } from "../../bench/suite/width_report.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/report.golden" with { type: "text" };
 
@@ -53,6 +54,15 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   golden("targets without results", formatForTerminal(addTargets({ kubernetes: etcdApi }).kubernetes!));
   golden("full results", files["bench/results/latest.md"]!);
   assertEquals(files["docs/images/benchmarks.svg"]!.includes("NaN"), false);
+});
+
+Deno.test("a width cell is compared with etcd, else with the fastest interface, else with nothing", () => {
+  const rows: Row[] = [
+    { name: "List; Library; 10 keys", unit: "ms", runs: { drafty: [30], etcd: [20], [FASTEST]: [10] } },
+    { name: "History; Library; 10 keys", unit: "ms", runs: { drafty: [30], [FASTEST]: [10] } },
+    { name: "History; CLI; 10 keys", unit: "ms", runs: { drafty: [40] } },
+  ];
+  assertEquals(tabulateWidth({ rows })[1], [["List", "30 (1.5×)", "–"], ["History", "30 (3×†)", "40"]]);
 });
 
 Deno.test("the direction of a comparison depends on the unit", () => {
