@@ -348,6 +348,7 @@ playgroundTest(
     await see(page, "button:focus", "Previous");
 
     await page.setViewportSize({ width: 390, height: 720 });
+    await open("lesson=sandbox"); // a link to the lesson that is already open might change nothing
     for (const { name, title } of [...TOUR, ...BUGS]) {
       await page.evaluate(`location.hash = "lesson=${name}"`);
       await see(page, "h1", title);
