@@ -202,15 +202,15 @@ function reportTimes(
   for (const [operation, { label, like = operation, keysPerItem = 1 }] of Object.entries(OPERATIONS)) {
     const isBulk = keysPerItem === 1;
     // A command line makes fewer small calls than the other interfaces, so its time is not comparable.
-    const rivals = own.filter(([, { isCommandLine }]) => isBulk || !isCommandLine).map(([name]) => name);
-    const fastestMs = Math.min(...rivals.map((name) => find(name, like) ?? Infinity));
+    const comparable = own.filter(([, { isCommandLine }]) => isBulk || !isCommandLine).map(([name]) => name);
+    const fastestMs = Math.min(...comparable.map((name) => find(name, like) ?? Infinity));
     for (const [name, { peer }] of own) {
       const [value, peerMs] = [find(name, operation), find(peer, operation)];
       if (value === undefined) continue;
       const metric = { name: `${label}; ${name}; ${keys} keys`, unit: "ms", detail } as const;
       report({ metric, side: "drafty", value });
       if (peerMs !== undefined) report({ metric, side: "etcd", value: peerMs });
-      if (rivals.includes(name) && (isBulk || peerMs === undefined)) {
+      if (comparable.includes(name) && (isBulk || peerMs === undefined)) {
         report({ metric, side: FASTEST, value: fastestMs });
       }
     }
