@@ -17,6 +17,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0 # The upgrade test builds the last release.
       - uses: actions/setup-node@v4
         with:
           node-version: 22

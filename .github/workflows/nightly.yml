@@ -52,11 +52,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [sim-mutants, one-shot, readme]
+        name: [sim-mutants, one-shot, readme, upgrade]
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0 # The upgrade run builds the earlier releases.
       - uses: actions/setup-node@v4
         with:
           node-version: 22
