@@ -84,20 +84,23 @@ export function formatV8AsJson(bytes: Uint8Array, maxLength = maxJsonLength(byte
 }
 
 /**
- * The interruptible form of {@linkcode formatV8AsJson}.
+ * The interruptible form of {@linkcode formatV8AsJson}, which also tells whether the JSON is exact.
  *
- * @param isoDates writes a valid Date as its ISO string. The result's `hasDates` says whether there was one.
+ * `isLossy` means that writing the JSON back would store a different value. That is so if the value has a
+ * Date, an `undefined`, one object in two places, or -0, which `JSON.stringify` turns into 0.
+ *
+ * @param isoDates writes a valid Date as its ISO string
  */
 export function* formatV8AsJsonInSlices(
   bytes: Uint8Array,
   maxLength: number,
   isoDates = false,
-): Sliced<{ json: string; hasDates: boolean } | undefined> {
+): Sliced<{ json: string; isLossy: boolean } | undefined> {
   const output = new Output();
   try {
     const formatter = new Formatter(bytes, output, maxLength, isoDates ? "jsonWithDates" : "json");
     yield* formatter.run();
-    return { json: output.slice(), hasDates: formatter.hasWrittenDates };
+    return { json: output.slice(), isLossy: formatter.isLossy };
   } catch {
     return undefined;
   }
@@ -174,7 +177,7 @@ type Referent = { readonly start: number; end?: number } | Uint8Array;
 type Task = Generator<Task | undefined, void, void>;
 
 class Formatter {
-  hasWrittenDates = false;
+  isLossy = false;
   readonly #input: V8Input;
   readonly #output: Output;
   readonly #json: boolean;
@@ -231,12 +234,14 @@ class Formatter {
     const input = this.#input;
     switch (tag) {
       case TAG.undefined:
+        this.isLossy = true;
         return this.#json && this.#depth > 0 ? this.#write("null") : this.#writeNonJson("undefined");
       case TAG.hole:
         return this.#writeNonJson("<empty>");
       case TAG.bigint:
         return this.#writeNonJson(this.#readBigInt());
       case TAG.reference:
+        this.isLossy = true;
         return yield* this.#reference();
       case TAG.buffer:
       case TAG.resizableBuffer: {
@@ -256,8 +261,10 @@ class Formatter {
       yield this.#object(tag);
       referent.end = this.#output.length;
       this.#depth--;
-    } else if (Object.is(scalar, -0)) this.#write("-0");
-    else if (typeof scalar === "number" && !Number.isFinite(scalar)) this.#writeNonJson(`${scalar}`);
+    } else if (Object.is(scalar, -0)) {
+      this.isLossy = true;
+      this.#write("-0");
+    } else if (typeof scalar === "number" && !Number.isFinite(scalar)) this.#writeNonJson(`${scalar}`);
     else this.#write(JSON.stringify(scalar));
   }
 
@@ -281,7 +288,9 @@ class Formatter {
       case TAG.object:
         return yield* this.#items("{", "}", TAG.objectEnd, (tag) => {
           const name = this.#readName(tag);
-          return this.#json && input.skipTag(TAG.undefined) ? undefined : this.#property(name);
+          if (!this.#json || !input.skipTag(TAG.undefined)) return this.#property(name);
+          this.isLossy = true;
+          return undefined;
         });
       case TAG.denseArray:
       case TAG.sparseArray:
@@ -295,7 +304,7 @@ class Formatter {
       case TAG.date: {
         const iso: string | null = new Date(input.double()).toJSON();
         if (iso === null || !this.#isoDates) return this.#writeNonJson(iso ?? "Invalid Date");
-        this.hasWrittenDates = true;
+        this.isLossy = true;
         return this.#write(`"${iso}"`);
       }
       case TAG.trueObject:

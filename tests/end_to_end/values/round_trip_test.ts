@@ -104,13 +104,16 @@ testOnProcesses(
       await client.database("shop").put("mails", mails);
       assertEquals(parse(await tools.http("GET", "/v1/kv/mails?db=shop")), mails);
     });
-    await test.step("a list converts valid Dates on request, and a write must then choose a form", async () => {
+    await test.step("a list converts valid Dates on request, and writing both forms back keeps them", async () => {
       await client.database("rows").put("a", { at: new Date(0) });
       await client.database("rows").put("b", { at: new Date(NaN) });
       const [{ json, v8 }, invalid] = parse(await tools.http("GET", "/v1/kv?db=rows&iso_dates")).entries;
       assertEquals([json, invalid.json], [{ at: "1970-01-01T00:00:00.000Z" }, undefined]);
-      const body = JSON.stringify({ writes: [{ set: ["a"], json, v8 }] });
-      await assertRejected(() => tools.http("POST", "/v1/txn?db=rows", body), "exactly one");
+      const write = (json: object) =>
+        tools.http("POST", "/v1/txn?db=rows", JSON.stringify({ writes: [{ set: ["c"], json, v8 }] }));
+      await assertRejected(() => write({ ...json, edited: true }), "different values");
+      await write(json);
+      assertEquals((await client.database("rows").get("c"))?.data, { at: new Date(0) });
       await client.dropDatabase("rows");
     });
     await test.step("an undefined field does not keep an object from arriving as JSON", async () => {

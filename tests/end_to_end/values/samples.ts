@@ -12,6 +12,8 @@ export type Stored = { readonly bytes: Uint8Array } | {
   readonly isJson: boolean;
   /** Whether only its Dates keep it from being JSON. */
   readonly isJsonWithDates?: boolean;
+  /** Whether it has a JSON form that would change it if written back. */
+  readonly isLossy?: boolean;
 };
 /** A rejection's message must contain `rejected`. */
 export type Outcome = Stored | { readonly rejected: string };
@@ -29,7 +31,9 @@ export interface Sample {
 }
 
 export const utf8 = (text: string) => ({ bytes: new TextEncoder().encode(text) });
-const jsonData = (data: unknown) => ({ data, isJson: true });
+const jsonData = (data: unknown) => ({ data, isJson: true, isLossy: hasNegativeZero(data) });
+const hasNegativeZero = (data: unknown): boolean =>
+  typeof data === "object" ? Object.values(data ?? {}).some(hasNegativeZero) : Object.is(data, -0);
 
 export function text(input: string): Sample {
   const plain = input.isWellFormed() ? utf8(input) : { rejected: "lone surrogate" };
@@ -118,7 +122,10 @@ export const SAMPLES: readonly Sample[] = [
   object({ price: new Price(), url: new URL("http://a/") }, '{"price":{"cents":1999},"url":"http://a/"}'),
   object(runInNewContext("({ list: [{}] })"), '{"list":[{}]}'),
   object(JSON.parse('{"__proto__":{"a":1}}'), '{"__proto__":{"a":1}}'),
-  object([shared, shared], '[{"a":1},{"a":1}]'),
+  {
+    ...object([shared, shared], '[{"a":1},{"a":1}]'),
+    database: { data: [shared, shared], isJson: true, isLossy: true },
+  },
   withDates({ long, at: epoch }, `{"long":"${long}","at":"1970-01-01T00:00:00.000Z"}`),
   withDates([epoch, [epoch]], '["1970-01-01T00:00:00.000Z",["1970-01-01T00:00:00.000Z"]]'),
   builtIn({ at: epoch, id: 1n }, { rejected: ".id is a bigint" }),

@@ -142,7 +142,7 @@ export function toolReaders(tools: Tools): Readers {
     "drafty get --raw": readWhole("--raw"),
     "drafty get --out": readWhole("--out", "file"),
     async "drafty get --json"({ db, key }, expected) {
-      assertFields(parse(await tools.cli(["get", key, "--json", ...dbFlags(db)])), expected);
+      assertFields(parse(await tools.cli(["get", key, "--json", ...dbFlags(db)])), expected, { db });
     },
     async "GET /v1/kv"(location, expected) {
       const body = await tools.http("GET", keyPath(location));
@@ -152,11 +152,14 @@ export function toolReaders(tools: Tools): Readers {
       else assertText(decodeUtf8(body) ?? "", expected.data);
     },
     async "GET /v1/kv as an entry"(location, expected) {
-      assertFields(parse(await tools.http("GET", `${keyPath(location)}&format=entry`)), expected);
+      assertFields(parse(await tools.http("GET", `${keyPath(location)}&format=entry`)), expected, location);
     },
     async "GET /v1/kv with iso_dates"(location, expected) {
       const path = `${keyPath(location)}&iso_dates`;
-      assertFields(parse(await tools.http("GET", `${path}&format=entry`)), expected, true);
+      assertFields(parse(await tools.http("GET", `${path}&format=entry`)), expected, {
+        ...location,
+        isoDates: true,
+      });
       if ("bytes" in expected || !expected.isJsonWithDates) return;
       assert.equal(decodeUtf8(await tools.http("GET", path)), JSON.stringify(expected.data));
     },
@@ -204,21 +207,21 @@ export function toolWorkers(tools: Tools): Readers {
       assertFields(
         parse(await tools.cli(["queue", "list", key, "--state", "ready", "--json"]))[0],
         expected,
-        true,
+        { isoDates: true },
       );
     },
     async "POST /v1/queues/claim"({ key }, expected) {
       const { message } = parse(await tools.http("POST", `/v1/queues/${key}/claim`));
-      assertFields(message, expected, true);
+      assertFields(message, expected, { isoDates: true });
       await tools.http("POST", `/v1/queues/${key}/release`, JSON.stringify({ receipt: message.receipt }));
     },
   };
 }
 
 function assertFields(
-  { value, json, v8 }: Record<string, unknown>,
+  { value, json, v8, lossy }: Record<string, unknown>,
   expected: Stored,
-  isoDates = false,
+  { db, isoDates = false }: { db?: string; isoDates?: boolean },
 ): void {
   if ("bytes" in expected) {
     assert.deepEqual(value, decodeUtf8(expected.bytes) ?? { hex: expected.bytes.toHex() });
@@ -226,7 +229,10 @@ function assertFields(
   }
   const hasJson = expected.isJson || (isoDates && expected.isJsonWithDates);
   assert.equal(JSON.stringify(json), hasJson ? JSON.stringify(expected.data) : undefined);
-  if (expected.isJson) assert.equal(v8, undefined);
+  const isExact = expected.isJson && !expected.isLossy;
+  assert.equal(lossy, hasJson && !isExact || undefined);
+  // On a plain key, `json` alone would be written back as text.
+  if (isExact && db !== "") assert.equal(v8, undefined);
   else assertData(deserialize(Uint8Array.fromHex(`${v8}`)), expected);
 }
 

@@ -21,7 +21,15 @@ import { isKvUtilsEntry, parseKvUtilsEntry } from "./kv_utils_dump.ts";
 
 const ENTRY_FIELDS = ["db", "key", "value", "json", "u64", "v8", "expires_at", "ttl_ms"];
 /** What `export` and `list --json` add to an entry. An imported key gets new revisions. */
-const METADATA_FIELDS = ["leased", "lease", "version", "create_revision", "mod_revision", "write_count"];
+const METADATA_FIELDS = [
+  "leased",
+  "lease",
+  "version",
+  "create_revision",
+  "mod_revision",
+  "write_count",
+  "lossy",
+];
 /** Names of fields that would change a key's lifetime or database, with the field that was probably meant. */
 const CORRECTIONS: readonly (readonly [RegExp, string])[] = [
   [/ttl|expires?_?in/i, "ttl_ms, in milliseconds"],

@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { connect, RpcClient } from "../../../../src/client/mod.ts";
+import { connect, encodeV8, RpcClient } from "../../../../src/client/mod.ts";
 import { HttpCluster } from "../../../support/api/http_node.ts";
 import { testOnLoopback } from "../../../support/loopback.ts";
 import { runWith } from "../../../support/cli/capture.ts";
@@ -175,3 +175,25 @@ testOnLoopback(
     assertEquals((await pipe(cluster, JSON.stringify(entry), "import")).err, "");
   },
 );
+
+testOnLoopback("list --json marks lossy JSON, and importing it changes no value", async () => {
+  await using cluster = new StoreCluster();
+  await using client = await connect(cluster.addresses);
+  const shared = {};
+  const samples = [{ z: 0, l: [null] }, { z: 1, a: undefined }, [undefined], { z: -0 }, [shared, shared]];
+  const values = samples.map((data) => ({ value: encodeV8(data), encoding: "v8" as const }));
+  for (const [store, db] of [[client, []], [client.database("shop"), ["--db", "shop"]]] as const) {
+    for (const [i, value] of values.entries()) await store.put(`${i}`, value);
+    const { out } = await pipe(cluster, "", "list", "--json", ...db);
+    const entries: { json: object; lossy?: true }[] = JSON.parse(out);
+    assertEquals(entries.map(({ lossy }) => lossy), [undefined, true, true, true, true]);
+    for (const file of [out, JSON.stringify(entries)]) {
+      await store.deleteRange({ all: true });
+      assertEquals((await pipe(cluster, file, "import")).out, "imported 5 keys\n");
+      const imported = await Array.fromAsync(store.list({}), ({ value, encoding }) => ({ value, encoding }));
+      assertEquals(imported, values);
+    }
+    const { err } = await pipe(cluster, JSON.stringify({ ...entries[1], json: { z: 2 } }), "import");
+    assertStringIncludes(err, "line 1: json and v8 are different values");
+  }
+});
