@@ -30,6 +30,16 @@ export function decodeTextFile(bytes: Uint8Array): string {
   return [...decoder.decode(bytes), ...decoder.decode()].join("");
 }
 
+/** Returns the bytes without the UTF-8 byte order mark that they may start with. */
+export function stripUtf8Mark(bytes: Uint8Array): Uint8Array {
+  return getBOMEncoding(bytes) === "utf-8" ? bytes.subarray(3) : bytes;
+}
+
+/** Whether the bytes start with the byte order mark of UTF-16. */
+export function hasUtf16Mark(bytes: Uint8Array): boolean {
+  return getBOMEncoding(bytes)?.startsWith("utf-16") === true;
+}
+
 /** Decodes a file that arrives in chunks. */
 export class TextFileDecoder {
   #decoder: TextDecoder | undefined;

@@ -32,6 +32,24 @@ testOnLoopback("scripts and transactions mean the same in every encoding", async
   }
 });
 
+testOnLoopback("a JSON file gives the same value and job in every encoding", async () => {
+  await using cluster = new StoreCluster();
+  await using client = await connect(cluster.addresses);
+  const run = (bytes: Uint8Array, ...args: string[]) =>
+    runWith({ input: () => bytes }, ...args, "--server", cluster.addresses[0]!, "--timeout", "20s");
+  const json = '{\n"to":"é"}\n';
+  for (const [name, bytes] of encodeEveryWay(json)) {
+    await run(bytes, "put", name, "-", "--as", "json");
+    const id = (await run(bytes, "queue", "enqueue", "mail", "-")).out.trim();
+    const values = [(await client.get(name))?.json(), (await client.queue("mail").get(id))?.message];
+    assertEquals(values, [{ to: "é" }, { to: "é" }], name);
+  }
+  assertEquals((await client.get('UTF-8, "\\r\\n"'))?.text, json.replaceAll("\n", "\r\n"));
+  await run(toPowerShell("7\n"), "put", "count", "-", "--as", "u64");
+  assertEquals((await client.get("count"))?.text, "7");
+  assertMatch((await run(toPowerShell("a"), "put", "a", "-", "--as", "text")).err, /is UTF-16; convert it/);
+});
+
 testOnLoopback("a transaction refuses a time without a zone, and a check that it does not know", async () => {
   await using cluster = new StoreCluster();
   const writes = [{ set: "a", value: "x", expires_at: "2099-03-04T12:00:00" }];

@@ -26,7 +26,8 @@ export function createOpenApiDocument(operations: readonly Operation[]) {
 }
 
 function describeOperation(
-  { id, summary, role, parameters = [], body, response, responseHeaders = [], statuses }: Operation,
+  { id, summary, role, parameters = [], body, isBodyOptional, response, responseHeaders = [], statuses }:
+    Operation,
 ) {
   const others = Object.entries({ ...statuses, default: "An error; see its code." }).map(
     ([status, description]) => {
@@ -39,7 +40,7 @@ function describeOperation(
     summary,
     description: `Requires the ${role} role.`,
     parameters: parameters.map((name) => ({ name, ...PARAMETERS[name] })),
-    requestBody: body && describeContent(body),
+    requestBody: body && { required: !isBodyOptional, ...describeContent(body) },
     responses: {
       200: { description: "Success.", headers, ...describeContent(response) },
       ...Object.fromEntries(others),

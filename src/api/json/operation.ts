@@ -30,6 +30,8 @@ interface Declaration {
   readonly parameters?: readonly (keyof typeof PARAMETERS)[];
   /** The request body's schema by media type. */
   readonly body?: Content;
+  /** Whether a request may omit the body. */
+  readonly isBodyOptional?: true;
   readonly response: Content;
   readonly responseHeaders?: readonly (keyof typeof RESPONSE_HEADERS)[];
   /** Descriptions of the statuses that are specific to this operation. */

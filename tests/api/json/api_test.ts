@@ -1,11 +1,12 @@
 /** The guarantees and limits of the JSON API, on real nodes. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { connect, encodeV8, type Lock } from "../../../src/client/mod.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { readToEnd, testOnLoopback } from "../../support/loopback.ts";
 import { HttpCluster } from "../../support/api/http_node.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
 import { ApiCluster, type Call, readChanges, TOKENS } from "../../support/api/api_cluster.ts";
+import { toUtf16 } from "../../support/formats/text_encodings.ts";
 import { slowTest } from "../../support/slow.ts";
 
 function setAll(cluster: ApiCluster, keys: readonly unknown[], db = "") {
@@ -190,6 +191,37 @@ testOnLoopback("a put sets a deadline or keeps it, and with_v8 returns the store
   assertEquals([json, v8, expires_at], ["new", encodeV8("new").toHex(), deadline]);
 });
 
+testOnLoopback("keep_expiry never creates a key in place of one that has expired", async () => {
+  await using cluster = await ApiCluster.start();
+  await cluster.json("PUT /v1/kv/a?ttl=1ms");
+  const isGone = async () => (await cluster.json("GET /v1/kv/a?format=entry")).code === "notFound";
+  await eventually("the key to expire", WAIT_TIMEOUT_MS, isGone);
+  const codes = [];
+  for (const headers of [{}, { "if-none-match": "*" }, { "if-match": "*" }] as Record<string, string>[]) {
+    codes.push((await cluster.json("PUT /v1/kv/a?keep_expiry=true", { headers })).code);
+  }
+  assertEquals(codes, ["notFound", "notFound", "conditionFailed"]);
+  assertEquals((await cluster.json("GET /v1/kv/a")).code, "notFound");
+});
+
+testOnLoopback("a JSON body may have a UTF-8 mark, and any other encoding is named", async () => {
+  await using cluster = await ApiCluster.start();
+  const text = '{"writes":[{"set":"a","value":"é"}]}\r\n';
+  const utf32 = (text: string) => new Uint8Array(Uint32Array.from(text, (c) => c.charCodeAt(0)).buffer);
+  for (const line of ["POST /v1/txn", "PUT /v1/kv/b?as=json"]) {
+    const send = async (body: Uint8Array) => (await cluster.json(line, { body: body.slice() })).error;
+    assertEquals(await send(new TextEncoder().encode(`\ufeff${text}`)), undefined);
+    for (const marked of [text, `\ufeff${text}`]) {
+      assertMatch(await send(toUtf16(marked)), /is UTF-16; convert it to UTF-8/);
+      assertMatch(await send(toUtf16(marked, false)), /is UTF-16;/);
+      assertMatch(await send(utf32(marked)), /is UTF-32;/);
+    }
+    assertMatch(await send(Uint8Array.from(text, (c) => c.charCodeAt(0))), /is not valid UTF-8; convert/);
+  }
+  const { entries } = await cluster.json("GET /v1/kv");
+  assertEquals(entries.map(({ value }: { value: string }) => value), ["é", text]);
+});
+
 testOnLoopback("malformed requests are rejected and write nothing", async () => {
   await using cluster = await ApiCluster.start();
   const nested = "[".repeat(100_000) + "]".repeat(100_000);
@@ -202,6 +234,7 @@ testOnLoopback("malformed requests are rejected and write nothing", async () => 
     ["PUT /v1/kv/a?ttl=1s&expires_at=2099-01-01T00:00:00Z"],
     ["PUT /v1/kv/a?expires_at=tomorrow"],
     ["PUT /v1/kv/a?db=a&db=b"],
+    ["POST /v1/txn", { body: '{"writes":[],"writes":[{"set":"a","value":""}]}' }],
     ["PUT /v1/kv/[null]?db=d"],
     ["PUT /v1/kv/77?db=d&key_encoding=hex"],
     ["PUT /v1/kv/a?as=json", { body: nested }],

@@ -15,7 +15,7 @@ interface Body {
 interface Documented {
   readonly operationId: string;
   readonly parameters: { name: string; in: string }[];
-  readonly requestBody?: Body;
+  readonly requestBody?: Body & { readonly required: boolean };
   readonly responses: Record<string, Body>;
 }
 
@@ -76,6 +76,12 @@ async function loadContract(cluster: ApiCluster) {
     for (const item of used) observed.add(`${operation.operationId} ${item}`);
     return data;
   }
+  const optionalBodies = operations.filter(({ requestBody }) => requestBody && !requestBody.required);
+  assertEquals(optionalBodies.map(({ operationId }) => operationId), [
+    "claimMessage",
+    "transferLeadership",
+    "takeSnapshot",
+  ]);
   return { call, lines: operations.map(({ line }) => line), documented, observed };
 }
 
@@ -104,6 +110,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
   for (const expiry of ["keep_expiry", "expires_at=2099-01-01T00:00:00Z"]) {
     await call(412, `PUT /v1/kv/a?${expiry}`, { headers: { "If-None-Match": "*" } });
   }
+  await call(404, "PUT /v1/kv/b?keep_expiry");
   await call(413, "PUT /v1/kv/a", { body: new Uint8Array(1536 * 1024 + 1) });
   assertEquals(await call(200, "GET /v1/kv/61?key_encoding=hex"), "x");
   assert((await call(200, "GET /v1/kv/a?format=entry&with_v8")).ttl_ms > 0);
