@@ -13,11 +13,12 @@ import type { World } from "../../sim/world.ts";
 import { Application, createQueueWorld, type Faults, FAULTS_MS, finishRun, TTL_MS } from "./queue_world.ts";
 
 const GROUPS = ["a", "b", "c", "d", ""];
+const TIMEOUT_MS = 400;
 
 interface Message {
   readonly group: string | undefined;
-  /** What each of its first deliveries does. The others succeed. */
-  readonly script: ("throw" | "postpone")[];
+  /** What each of its first deliveries does. The others succeed. An overrun ignores `job.signal`. */
+  readonly script: ("throw" | "postpone" | "overrun")[];
   /** Undefined until it is enqueued, and for a duplicate. */
   id?: string;
   hasSucceeded?: boolean;
@@ -26,7 +27,11 @@ interface Message {
 class ControlsRun {
   readonly applications: Application[] = [];
   readonly problems: string[] = [];
+  /** How many handlers of grouped jobs have ended after their abort. */
+  abortedCount = 0;
   readonly #messages: Message[] = [];
+  /** The groups that have a running handler, aborted or not. */
+  readonly #busyGroups = new Set<string | undefined>();
   readonly #workers: Application[] = [];
   readonly #random: Random;
   /** Whether each group runs one job at a time, and no claim lapses, so that handlers must run in order. */
@@ -46,17 +51,25 @@ class ControlsRun {
   startWorker(): void {
     const worker = this.createApplication();
     this.#workers.push(worker);
-    worker.client.queue<number>(CHECKED_QUEUE).listen(async (number, { group }) => {
+    // An overrun either outlasts a claim's TTL, or ends within the second that it gets after a shutdown.
+    const [shutdownTimeoutMs, overrunMs] = this.#random.pick([[7_000, 1.5 * TTL_MS], [0, 900]] as const);
+    worker.client.queue<number>(CHECKED_QUEUE).listen(async (number, { group, signal }) => {
       const message = this.#messages[number] as Message;
       const ahead = this.#messages.slice(0, number).find((each) =>
         each.group === group && each.id && !each.hasSucceeded
       );
       if (group !== message.group) this.problems.push(`job ${number} is in group ${group}`);
-      if (this.#isStrict && group !== undefined && ahead) {
-        this.problems.push(`job ${number} overtook ${ahead.id}`);
+      if (this.#isStrict && group !== undefined) {
+        if (ahead) this.problems.push(`job ${number} overtook ${ahead.id}`);
+        if (this.#busyGroups.has(group)) {
+          this.problems.push(`job ${number} overlapped a handler of its group`);
+        }
       }
-      await pause(worker.platform, this.#random.pick([1, 20, 300]));
       const step = message.script.shift();
+      this.#busyGroups.add(group);
+      await pause(worker.platform, step === "overrun" ? overrunMs : this.#random.pick([1, 20, 300]));
+      this.#busyGroups.delete(group);
+      if (signal.aborted) return void (this.abortedCount += Number(group !== undefined));
       if (step === "postpone") throw new RetryLaterError({ delayMs: 300 });
       // A real stack is stored with the message, so a seed's run would depend on the checkout's path.
       if (step === "throw") throw Object.assign(new Error("expected"), { stack: "" });
@@ -64,6 +77,8 @@ class ControlsRun {
     }, {
       concurrency: this.#random.pick([1, 5]),
       claimTtlMs: TTL_MS,
+      timeoutMs: TIMEOUT_MS,
+      shutdownTimeoutMs,
       signal: worker.stop.signal,
       onError() {},
     })
@@ -84,7 +99,7 @@ class ControlsRun {
   async produce({ client, platform }: Application): Promise<void> {
     const random = this.#random;
     for (; platform.process.trueMs < FAULTS_MS; await pause(platform, random.pick([0, 0, 0, 600]))) {
-      const script = random.pick<Message["script"]>([[], [], [], ["throw"], ["postpone"], [
+      const script = random.pick<Message["script"]>([[], [], [], ["throw"], ["postpone"], ["overrun"], [
         "throw",
         "throw",
       ]]);
@@ -157,5 +172,5 @@ export async function runControlsModel(seed: number, faults: Faults, mutant?: Mu
   const work = waitForLevel(producer).then(() => Promise.all([run.produce(producer), run.operate(producer)]))
     .then(() => run.checkOutcomes(producer));
   await finishRun(run, producer, work, `seed ${seed}, faults: ${faults}`);
-  return world.checker.queue.counts;
+  return { ...world.checker.queue.counts, aborted: run.abortedCount };
 }
