@@ -30,6 +30,7 @@ interface Traffic {
   pendingSinceMs: number | undefined;
 }
 
+const ELLIPSIS = "...";
 const MIN_DOWN_AFTER_MS = 2_000;
 /**
  * How long a peer may leave requests unanswered before it is recorded as down, in maximum election timeouts.
@@ -103,19 +104,18 @@ export class ActivityTracker {
   /**
    * Adds a replica event to the recent events. Ignores untracked kinds, such as those that a peer can trigger
    * repeatedly.
+   * @param suffix the advice that ends the event's sentence
    */
-  recordEvent(event: ReplicaEvent): void {
+  recordEvent(event: ReplicaEvent, suffix = ""): void {
     if (!TRACKED_EVENTS.has(event.kind)) return;
     const kind = event.kind === "role" ? classifyRoleChange(event) : event.kind;
     if (kind === "resigned") this.#leaderContactMs = this.#clock.now();
     const leaderlessMs = kind === "elected" && this.#leaderContactMs !== undefined
       ? Math.round(this.#clock.now() - this.#leaderContactMs)
       : 0;
-    const text = truncateUtf8(
-      event.kind === "role" ? formatRoleChange(event) : formatReplicaEvent(event),
-      MAX_REASON_BYTES,
-    );
-    this.#record(kind, text, { leaderlessMs });
+    const text = (event.kind === "role" ? formatRoleChange(event) : formatReplicaEvent(event)) + suffix;
+    const start = truncateUtf8(text, MAX_REASON_BYTES - ELLIPSIS.length);
+    this.#record(kind, start === text ? text : start + ELLIPSIS, { leaderlessMs });
   }
 
   #record(kind: string, text: string, { leaderlessMs = 0, peer = 0, agoMs = 0 } = {}): void {

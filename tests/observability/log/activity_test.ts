@@ -58,11 +58,11 @@ Deno.test("keeps the latest events and skips per-write ones", () => {
   golden("elected", String(events[0]?.text));
 });
 
-Deno.test("truncates long event text at a character boundary", () => {
+Deno.test("truncates long event text at a character boundary, and marks the cut", () => {
   const activity = new ActivityTracker({ now: () => 0, wallNow: () => 5 });
   activity.recordEvent({ kind: "writeBlock", writeBlock: "noSpace", detail: "č".repeat(500) });
   const [event] = activity.report().events;
-  assertEquals(event?.text.endsWith("čč"), true);
+  assertEquals(event?.text.endsWith("čč..."), true);
   assertEquals(new TextEncoder().encode(event?.text).length <= 256, true);
 });
 
