@@ -5,6 +5,7 @@ import { MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
 import { type Client, connect } from "../../../src/client/mod.ts";
 import { ApiCluster, TOKENS } from "../../support/api/api_cluster.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { browserTest, checkScreens, isInView } from "./browser.ts";
 import { confirm, follow, openDashboard, press, signIn, waitForText } from "./dashboard_page.ts";
 
@@ -219,7 +220,7 @@ keysTest(
     assertEquals((await client.get("key"))?.text, "theirs");
 
     await writeTokens(cluster.tokensFile, [...TOKENS.slice(1), {
-      name: "next",
+      name: "admin",
       role: "admin",
       token: "next-token",
     }]);
@@ -237,6 +238,71 @@ keysTest(
     assertEquals(questions.length, 4);
   },
 );
+
+keysTest("an unsaved edit never passes to a token with another name", async (page, client, cluster) => {
+  await client.put("secret/pw", "hunter2");
+  for (const next of ["shop", "admin"]) {
+    await open(page, "key=secret/pw");
+    await edit(page, client, "secret/pw", "hunter3");
+    await writeTokens(cluster.tokensFile, TOKENS.slice(1));
+    await page.getByText("Sign in as admin to continue").waitFor();
+    if (next === "admin") await press(page, "Discard it");
+    await writeTokens(cluster.tokensFile, TOKENS);
+    await eventually("the token", WAIT_TIMEOUT_MS, async () => (await cluster.json("GET /v1/whoami")).name);
+    await signIn(page, `${next}-token`);
+    await page.getByText(`Signed in as ${next}`).waitFor();
+    assertEquals(await page.locator("dialog").count(), 0);
+    await press(page, "Sign out");
+    await signIn(page, "admin-token");
+    await waitForText(page, "Selected key", "hunter2");
+    assertEquals(await page.locator("dialog").count(), 0);
+  }
+});
+
+keysTest(
+  "a compacted revision and a key that is already gone are called so",
+  async (page, client, cluster) => {
+    const etcd = client.database("etcd");
+    await etcd.put("key", "old");
+    const revision = (await etcd.get("key"))?.modRevision;
+    await etcd.delete("key");
+    await etcd.put("other", "1");
+    const oldest = (await etcd.get("other"))?.modRevision;
+    await etcd.put("key", "new");
+    await cluster.json("POST /v3/kv/compaction", { json: { revision: oldest } });
+    await open(page, `db=etcd&key=key&revision=${revision}`);
+    await waitForText(page, "Selected key", `Revision ${revision} has been compacted`);
+    await page.getByText(`viewing revision ${oldest},`).waitFor();
+    await checkScreens(page, "compacted-revision");
+    await page.getByRole("searchbox").fill("oth");
+    await press(page, "Search");
+    await page.waitForURL(/search=oth/);
+    await open(page, `db=etcd&key=key&revision=${oldest}`);
+    await waitForText(page, "Selected key", `did not exist at revision ${oldest}`);
+
+    await open(page, "db=etcd&key=key");
+    await press(page, "Delete");
+    await page.getByRole("dialog", { name: "Delete key in database etcd?" }).waitFor();
+    await etcd.delete("key");
+    await confirm(page, "Delete");
+    await page.getByRole("status").getByText("key was already gone").waitFor();
+  },
+);
+
+keysTest("a browser that cannot convert hex gets one message, and the overview", async (page, client) => {
+  await client.put("shop/key", "1");
+  await page.addInitScript("delete Uint8Array.prototype.toHex; delete Uint8Array.fromHex");
+  await open(page, "prefix=shop/&key=shop/key");
+  await page.reload();
+  for (const view of ["Overview", "Queues"]) {
+    await page.getByRole("heading", { level: 1, name: "Connecting" }).waitFor({ state: "detached" });
+    assertMatch(await page.getByRole("alert").innerText(), /too old/);
+    await follow(page, view);
+    if (view === "Overview") await waitForText(page, "Nodes", "Node 1");
+  }
+  await page.evaluate(`location.hash = "#/queues?name=mail"`);
+  await checkScreens(page, "old-browser");
+});
 
 keysTest("the largest values are saved and restored byte for byte", async (page, client) => {
   const etcd = client.database("etcd");

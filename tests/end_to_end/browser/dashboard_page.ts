@@ -5,11 +5,11 @@
  */
 import { assert } from "@std/assert";
 import type { Browser, Locator, Page } from "playwright-core";
-import type { ApiCluster } from "../../support/api/api_cluster.ts";
+import type { HttpCluster } from "../../support/api/http_node.ts";
 import { openPage } from "./browser.ts";
 
 /** Fails the test if the page contacts another origin or violates its content security policy. */
-export async function openDashboard(browser: Browser, cluster: ApiCluster): Promise<Page> {
+export async function openDashboard(browser: Browser, cluster: HttpCluster): Promise<Page> {
   const url = `http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`;
   const page = await openPage(browser);
   page.on("request", (request) => assert(request.url().startsWith(url), request.url()));

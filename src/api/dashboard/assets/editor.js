@@ -7,6 +7,7 @@
 import { h } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError, request } from "./api.js";
+import { withDatabase } from "./format.js";
 import {
   formatDatabase,
   formatKey,
@@ -31,6 +32,9 @@ import { ActionDialog, field } from "./widgets.js";
 
 /** @typedef {{ ttl?: string, expires_at?: string | null, keep_expiry?: boolean }} Expiry of a put */
 
+/** The longest TTL that a node accepts: 3,650 days. */
+const MAX_TTL_SECONDS = 315_360_000;
+
 /** @param {Event} event */
 const readInput = (event) => /** @type {HTMLInputElement} */ (event.target).value;
 
@@ -46,7 +50,7 @@ function useConditionalWrite(entry) {
   /**
    * @param {string} db @param {Key} key
    * @param {(Upload & Expiry) | null} put null deletes the key
-   * @returns {Promise<boolean>} false on a conflict
+   * @returns {Promise<"done" | "changed" | "missing">} the last two are conflicts
    */
   const commit = async (db, key, put, keyInUrl = toParameter(key)) => {
     const { body, ...parameters } = put ?? {};
@@ -60,11 +64,12 @@ function useConditionalWrite(entry) {
         },
         body,
       });
-      return true;
+      return "done";
     } catch (error) {
       if (!(error instanceof ApiError && error.status === 412)) throw error;
-      setConflict({ current: await readEntry({ db, key }) });
-      return false;
+      const current = await readEntry({ db, key });
+      setConflict({ current });
+      return current ? "changed" : "missing";
     }
   };
   const problem = !conflict?.current
@@ -117,13 +122,17 @@ function useJsonWarning(current) {
 export function DeleteDialog({ app, db, entry }) {
   const { key } = entry;
   const { commit, notice } = useConditionalWrite(entry);
-  const run = async () => await commit(db, key, null) ? `Deleted ${formatKey(key)}.` : undefined;
+  const run = async () => {
+    const outcome = await commit(db, key, null);
+    if (outcome === "missing") return `Nothing was deleted: ${formatKey(key)} was already gone.`;
+    return outcome === "done" ? `Deleted ${formatKey(key)}.` : undefined;
+  };
   return h(
     ActionDialog,
     {
       app,
       run,
-      title: `Delete ${formatKey(key)}?`,
+      title: `Delete ${withDatabase(formatKey(key), db)}?`,
       label: notice ? "Delete anyway" : "Delete",
       destructive: true,
     },
@@ -149,15 +158,16 @@ export function RestoreDialog({ app, route, entry, latest }) {
     // the key.
     if (deadline && computeTtlMs(entry) === 0) throw new Error("this value has just expired");
     const put = { ...toUpload(entry), expires_at: deadline, keep_expiry: Boolean(lease) };
-    if (!await commit(route.db, key, put)) return undefined;
+    if (await commit(route.db, key, put) !== "done") return undefined;
     location.hash = formatLink({ ...route, revision: undefined });
     return `Restored ${formatKey(key)}.`;
   };
   const label = notice ? "Overwrite" : lostExpiry ? "Restore without expiry" : "Restore";
   const expiry = lease ? `keeps lease ${lease}` : deadline ? `still expires at ${deadline}` : "never expires";
+  const title = `Restore ${withDatabase(formatKey(key), route.db)}?`;
   return h(
     ActionDialog,
-    { app, run, label, title: `Restore ${formatKey(key)}?`, destructive: label !== "Restore" },
+    { app, run, label, title, destructive: label !== "Restore" },
     h("p", null, `Its value of revision ${entry.mod_revision} is written as a new version, which ${expiry}.`),
     lostExpiry && h("p", { class: "notice" }, `This value ${lostExpiry}.`),
     notice ??
@@ -201,6 +211,8 @@ function useExpiry(entry, current, loadedMs) {
     ttlField: field("TTL in seconds", {
       type: "number",
       min: 1,
+      // A stored expiry time can be further away than any TTL.
+      max: typedTtl === undefined ? undefined : MAX_TTL_SECONDS,
       value: ttl,
       placeholder: lease && !detaches ? `With lease ${lease}` : "Never expires",
       onInput: (/** @type {Event} */ event) =>
@@ -295,13 +307,13 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
       throw new Error(`the type does not convert the text; rewrite it, or choose ${initial.type} again`);
     }
     const value = isUnedited ? toUpload(entry) : VALUE_TYPES[type](text, db);
-    if (!await commit(db, key, { ...value, ...expiry }, keyInUrl)) return undefined;
+    if (await commit(db, key, { ...value, ...expiry }, keyInUrl) !== "done") return undefined;
     if (!entry) location.hash = formatLink({ db, key, prefix: findFolder(app, db, key) });
     return `Saved ${formatKey(key)}.`;
   };
   const onType = (/** @type {Event} */ event) => setType(/** @type {typeof type} */ (readInput(event)));
   const label = `${notice ? "Overwrite" : "Save"}${json.warning ? " anyway" : ""}`;
-  const title = entry ? `Edit ${formatKey(key)}` : "New key";
+  const title = entry ? `Edit ${withDatabase(formatKey(key), db)}` : "New key";
   return h(
     ActionDialog,
     { app, run, title, label, destructive: label !== "Save" },

@@ -6,6 +6,7 @@
 export { formatDuration as duration, formatSize as size } from "../../../text/units.js";
 
 const NUMBER = new Intl.NumberFormat("en");
+export const DAY_MS = 86_400_000;
 
 /**
  * Formats a number with thousands separators, such as "12,346".
@@ -21,6 +22,26 @@ export function count(value) {
  */
 export function pluralize(value, singular, plural) {
   return `${count(value)} ${value === 1 ? singular : plural}`;
+}
+
+/**
+ * Formats a configured duration without rounding it, such as "90 s", "2 h" or "2.5 days".
+ * @param {number} ms a whole number
+ */
+export function exactDuration(ms) {
+  if (ms >= DAY_MS && ms % (DAY_MS / 100) === 0) return pluralize(ms / DAY_MS, "day", "days");
+  if (ms < 1_000) return `${ms} ms`;
+  if (ms % 3_600_000 === 0) return `${count(ms / 3_600_000)} h`;
+  return ms % 60_000 === 0 ? `${count(ms / 60_000)} min` : `${count(ms / 1_000)} s`;
+}
+
+/**
+ * Adds its database, if it has one, to the name of a key, lock or queue. The name alone is ambiguous: every
+ * Deno KV queue is named "default".
+ * @param {string} name @param {string | null} db
+ */
+export function withDatabase(name, db) {
+  return db ? `${name} in database ${db}` : name;
 }
 
 /**

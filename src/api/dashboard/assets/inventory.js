@@ -5,7 +5,7 @@
  */
 import { h } from "preact";
 import { request, useLiveData, withQuery } from "./api.js";
-import { count, duration, pluralize } from "./format.js";
+import { count, duration, exactDuration, pluralize, withDatabase } from "./format.js";
 import { actionButton, card, detailed, loadingState, placeholder, readForm, table } from "./widgets.js";
 /** @import { Lease, Lock } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
@@ -27,7 +27,7 @@ export function Leases(app) {
             ? detailed(`Lease ${etcd_id}`, `${etcd_id_decimal} in decimal; native id ${id}`)
             : `Lease ${id}`,
         Owner: ({ owner }) => owner || "anonymous",
-        TTL: ({ ttl_ms }) => duration(ttl_ms),
+        TTL: ({ ttl_ms }) => exactDuration(ttl_ms),
         Remaining: ({ remaining_ms }) => duration(remaining_ms),
         Keys: ({ keys }) => count(keys),
         Actions: ({ id, etcd_id, keys }) =>
@@ -65,8 +65,14 @@ export function Locks(app) {
             waiters.slice(0, MAX_SHOWN_WAITERS).map(formatContender).join("; "),
           ),
         Actions: app.identity.role === "admin" &&
-          (({ name, holder }) =>
-            revokeButton(app, holder, "Force release", `Release the lock ${name}?`, warning)),
+          (({ db, name, holder }) =>
+            revokeButton(
+              app,
+              holder,
+              "Force release",
+              `Release the lock ${withDatabase(name, db)}?`,
+              warning,
+            )),
       }),
   );
 }

@@ -35,11 +35,12 @@ export function KeyDetails({ app, route, canWrite }) {
             error.reason === "noHistory" ? [] : Promise.reject(error)
           ),
           revision ? readEntry({ db, key }, signal) : null,
+          route.revision,
         ]), signal),
     watch: formatKeyPath("watch", toParameter(key), { db, preview: 1 }),
     paused: app.paused,
   });
-  const [entry, history = [], latest = null] = result.data ?? [];
+  const [entry, history = [], latest = null, readRevision] = result.data ?? [];
   const viewed = history.flatMap(({ entries }) => entries)
     .find(({ mod_revision }) =>
       Number(mod_revision) <= Math.max(revision ?? Infinity, entry?.mod_revision ?? 0)
@@ -78,11 +79,21 @@ export function KeyDetails({ app, route, canWrite }) {
       ),
     ),
     loadingState(app, result),
-    entry === null &&
-      placeholder(revision ? `This key did not exist at revision ${revision}.` : "This key does not exist."),
+    entry === null && placeholder(formatAbsence(revision, readRevision)),
     entry && [metadata(entry, result.loadedMs, !revision), h(Value, { entry })],
     history[0]?.entries[0] && historyList(route, history, viewed),
   );
+}
+
+/**
+ * Says that a key was not found.
+ * @param {number | undefined} revision the one that the user asked for
+ * @param {number | undefined} readRevision a later one if `revision` has been compacted
+ */
+function formatAbsence(revision, readRevision) {
+  if (!revision) return "This key does not exist.";
+  if (readRevision === revision) return `This key did not exist at revision ${revision}.`;
+  return `Revision ${revision} has been compacted. This key has no value at revision ${readRevision}.`;
 }
 
 /**

@@ -73,7 +73,7 @@ function Browser({ app, databases }) {
     revision && h(
       "p",
       { class: "notice" },
-      revision < oldest && `The history starts after revision ${revision}. `,
+      revision < oldest && `Revision ${revision} has been compacted. `,
       `You are viewing revision ${Math.max(revision, oldest)}, which is read-only. `,
       h("a", { href: formatLink({ ...route, revision: undefined }) }, "Return to the latest"),
     ),
@@ -198,7 +198,7 @@ function searchForm(route, report) {
     history && h("input", {
       type: "number",
       name: "revision",
-      min: Math.max(1, history.compacted_revision),
+      min: 1,
       defaultValue: route.revision,
       placeholder: `Revision ${history.revision}`,
       "aria-label": "Revision",

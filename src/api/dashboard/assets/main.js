@@ -22,13 +22,17 @@ const POLL_MS = 1_000;
 const HIDDEN_POLL_MS = 8_000;
 const POLL_TIMEOUT_MS = 5_000;
 const NOTIFICATION_MS = 6_000;
+/** Whether the browser can convert bytes to hex, which the views of keys and queues need. */
+const HAS_HEX = "toHex" in Uint8Array.prototype;
+const OLD_BROWSER = "This browser is too old to show keys and queues. Use one from September 2025 or later.";
+const NO_DIALOG = { owner: "", dialog: /** @type {ComponentChildren} */ (null) };
 const OVERVIEW = { path: "#/", name: "Overview", View: ClusterOverview };
 const VIEWS = [
   OVERVIEW,
-  { path: "#/keys", name: "Keys", View: Keys },
+  { path: "#/keys", name: "Keys", View: HAS_HEX ? Keys : () => null },
   { path: "#/leases", name: "Leases", View: Leases },
   { path: "#/locks", name: "Locks", View: Locks },
-  { path: "#/queues", name: "Queues", View: Queues },
+  { path: "#/queues", name: "Queues", View: HAS_HEX ? Queues : () => null },
 ];
 const TITLE_SYMBOLS = { healthy: "✓ ", degraded: "⚠ ", down: "✕ ", unknown: "" };
 const ROLE_NAMES = { monitor: "monitoring only", read: "read-only", write: "read and write", admin: "admin" };
@@ -45,8 +49,15 @@ function Dashboard() {
     },
   });
   const authenticate = () => setAttempt(attempt + 1);
-  // The dialog is outside the console, so that its text outlasts a token that expires.
-  const [dialog, showDialog] = useState(/** @type {ComponentChildren} */ (null));
+  // The dialog is outside the console, so that its text outlasts a token that expires. Only a token with the
+  // same name gets it back, because another may not be allowed to read that text.
+  const [{ owner, dialog }, setDialog] = useState(NO_DIALOG);
+  const user = data?.identity.name ?? owner;
+  const showDialog = (/** @type {ComponentChildren} */ dialog) => setDialog({ owner: user, dialog });
+  const discard = () => setDialog(NO_DIALOG);
+  useLayoutEffect(() => {
+    if (user !== owner) discard();
+  }, [user]);
   const [notification, notify] = useState("");
   useEffect(() => {
     const timer = setTimeout(notify, NOTIFICATION_MS, "");
@@ -59,16 +70,18 @@ function Dashboard() {
       h(
         "main",
         null,
-        needsToken ? h(SignIn, { authenticate, hasDraft: dialog !== null }) : errorMessage(error?.message),
+        needsToken
+          ? h(SignIn, { authenticate, draftOwner: dialog ? owner : "", discard })
+          : errorMessage(error?.message),
       ),
     ],
-    h(SignedIn.Provider, { value: data !== undefined }, dialog),
+    h(SignedIn.Provider, { value: data !== undefined }, user === owner && dialog),
     h("p", { class: "notification", role: "status" }, notification || null),
   ];
 }
 
-/** @param {{ authenticate: () => void, hasDraft: boolean }} props */
-function SignIn({ authenticate, hasDraft }) {
+/** @param {{ authenticate: () => void, draftOwner: string, discard: () => void }} props */
+function SignIn({ authenticate, draftOwner, discard }) {
   const [wasRejected] = useState(hasToken);
   useLayoutEffect(() => {
     storeToken(null);
@@ -89,7 +102,13 @@ function SignIn({ authenticate, hasDraft }) {
     ),
     field("Access token", { name: "token", type: "password", required: true, "aria-invalid": wasRejected }),
     wasRejected && errorMessage("This token is not valid. It may be mistyped, expired or revoked."),
-    hasDraft && h("p", { class: "notice" }, "What you typed is not saved yet. Sign in to continue with it."),
+    draftOwner && h(
+      "p",
+      { class: "notice" },
+      `What you typed is not saved yet. Sign in as ${draftOwner} to continue with it. `,
+      "A token with another name discards it. ",
+      button("Discard it", discard, true),
+    ),
     h("button", null, "Sign in"),
   );
 }
@@ -143,8 +162,13 @@ function Console({ identity, hasStore, authenticate, showDialog, notify }) {
       "main",
       { class: error ? "stale" : "" },
       error && overview ? staleNotice(error, loadedMs, overview, identity) : errorMessage(error?.message),
-      paused && view !== OVERVIEW &&
-        errorMessage("There is no leader. This view resumes when one is elected."),
+      hasStore && !HAS_HEX && errorMessage(OLD_BROWSER),
+      paused && view !== OVERVIEW && h(
+        "p",
+        { class: "notice error", role: "alert" },
+        "This view needs a leader, and there is none. ",
+        h("a", { href: OVERVIEW.path }, "See why"),
+      ),
       overview
         ? h(view.View, { identity, hasStore, overview, query, paused, showDialog, notify })
         : placeholder("Loading…"),

@@ -5,7 +5,7 @@
  */
 import { h } from "preact";
 import { request } from "./api.js";
-import { count, displayRole, duration, pluralize, size } from "./format.js";
+import { count, displayRole, duration, exactDuration, pluralize, size } from "./format.js";
 import { isBehind, lag, legend, strip, visibleRange } from "./logs.js";
 import { actionButton, card, detailed, field, table } from "./widgets.js";
 /** @import { NodeDetails, NodeOverview } from "../api_types.ts" */
@@ -63,7 +63,7 @@ function latency({ slowness, disk_latency_ms, round_trip_ms, election_timeout_ms
       ? h("b", { class: "error" }, problems.join(" · "))
       : `Disk ${format(disk_latency_ms)}${round_trip_ms === null ? "" : ` · link ${format(round_trip_ms)}`}`,
     [
-      `Election timeout ${duration(election_timeout_ms)}`,
+      `Election timeout ${exactDuration(election_timeout_ms)}`,
       election_timeout_ms > configured_timeout_ms && [h("br", null), "(lengthened)"],
     ],
   );
@@ -92,7 +92,7 @@ function nodeActions(app, { node, report, member }) {
       title: `Transfer leadership to node ${node}?`,
       run: () => post("transfer").then(({ leader }) => `Node ${leader} is now the leader.`),
     }, "Writes pause for a few milliseconds during the transfer."),
-    report && actionButton(app, {
+    report && report.last_applied > 0 && actionButton(app, {
       label: "Snapshot",
       title: `Take a snapshot on node ${node}?`,
       run: () => post("snapshot").then(({ index }) => `Node ${node} has a snapshot up to entry ${index}.`),
@@ -116,7 +116,7 @@ function addButton(app) {
     await request("members", { method: "POST", json: { host, ...Object.fromEntries(numbers) } });
     return `Node ${fields.node} was added; start it now.`;
   };
-  const integer = { type: "number", min: 1, required: true };
+  const integer = { type: "number", min: 1, max: 65_535, required: true };
   return !app.paused && actionButton(
     app,
     { label: "Add node", title: "Add a node to the cluster", run },

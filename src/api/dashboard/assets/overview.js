@@ -23,7 +23,10 @@ const MAX_BACKUP_AGE_MS = 26 * 3_600_000;
 export function ClusterOverview(app) {
   const { overview } = app;
   const summary = card("summary", "Summary", overview.explanation.map((text) => h("p", null, text)));
+  // While the cluster is down, the summary says what to do, so it comes first.
+  const isDown = overview.health.status === "down";
   return [
+    isDown && summary,
     app.hasStore && h(QueueNotices, app),
     h(
       "div",
@@ -34,7 +37,7 @@ export function ClusterOverview(app) {
     h(
       "div",
       { class: "columns" },
-      h("div", { class: "column" }, summary, charts(overview)),
+      h("div", { class: "column" }, !isDown && summary, charts(overview)),
       h("div", { class: "column" }, card("", "Topology", h(Ring, { overview })), timeline(overview)),
     ),
   ];

@@ -5,7 +5,7 @@
  */
 import { h } from "preact";
 import { request, withQuery } from "./api.js";
-import { count, duration, pluralize } from "./format.js";
+import { count, DAY_MS, exactDuration, pluralize, withDatabase } from "./format.js";
 import { toHex } from "./key_format.js";
 import { actionButton, field, table } from "./widgets.js";
 /** @import { Queue, QueueGroup, QueueSettings } from "../api_types.ts" */
@@ -18,6 +18,15 @@ import { actionButton, field, table } from "./widgets.js";
 export const LABELS = { ready: "Ready", delayed: "Delayed", claimed: "Claimed", failed: "Failed" };
 export const STATES = /** @type {State[]} */ (Object.keys(LABELS));
 export const LISTED_GROUPS = 20;
+/** The highest settings that a node accepts, in the form's units. Its own errors use the JSON API's. */
+const MAX_COUNT = 1_000_000_000;
+const MAX_WINDOW_SECONDS = 31_622_400;
+const MAX_RETENTION_DAYS = 36_525;
+
+/** @param {QueueName} queue */
+export function formatName({ db, name }) {
+  return withDatabase(name, db);
+}
 
 /** @param {QueueName} queue @param {State | "groups"} [state] @param {string} [cursor] */
 export function linkTo({ db, name, group }, state, cursor) {
@@ -54,9 +63,11 @@ export function formatHolds({ is_paused, is_at_limit, ready, waiting, blocked_gr
 export function queueControls(app, queue, settings) {
   const { concurrency, group_concurrency, rate_limit, failed_retention_ms } = settings;
   const text = [
-    `Concurrency: ${concurrency ?? "no limit"}, and ${group_concurrency} per group.`,
-    rate_limit && `Rate limit: ${count(rate_limit.max)} in ${duration(rate_limit.window_ms)}.`,
-    failed_retention_ms && `Failed messages are deleted after ${duration(failed_retention_ms)}.`,
+    `Concurrency: ${concurrency ? count(concurrency) : "no limit"}, and ${
+      count(group_concurrency)
+    } per group.`,
+    rate_limit && `Rate limit: ${count(rate_limit.max)} in ${exactDuration(rate_limit.window_ms)}.`,
+    failed_retention_ms && `Failed messages are deleted after ${exactDuration(failed_retention_ms)}.`,
   ].filter(Boolean).join(" ");
   const holds = formatHolds(queue);
   return [
@@ -81,7 +92,7 @@ function pauseButton(app, queue) {
     ? ["Resume", "resume", "resumed", "Idle workers start at once."]
     : ["Pause", "pause", "paused", "No worker gets another job. Running jobs finish, and enqueues continue."];
   const run = () => post(queue, operation, {}).then(() => `The queue is ${outcome}.`);
-  return actionButton(app, { label, title: `${label} queue ${queue.name}?`, run }, text);
+  return actionButton(app, { label, title: `${label} queue ${formatName(queue)}?`, run }, text);
 }
 
 /** @param {App} app @param {Queue} queue @param {QueueSettings} settings */
@@ -93,7 +104,7 @@ function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit
     group: toText(group_concurrency),
     max: toText(rate_limit?.max),
     window: toText(rate_limit?.window_ms ?? 1_000, 1_000),
-    retention: toText(failed_retention_ms, 86_400_000),
+    retention: toText(failed_retention_ms, DAY_MS),
   };
   /** @param {Record<string, string>} form */
   const run = async (form) => {
@@ -104,7 +115,9 @@ function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit
     const readRateLimit = async () => {
       const stored = (await request(apiPath(queue, "settings"))).rate_limit;
       const max = isChanged("max") ? toNumber("max") : stored?.max;
-      if (!max && !isChanged("max")) throw new Error("a window needs a number of starts");
+      if (!max && !isChanged("max")) {
+        throw new Error('"Window in seconds" has no effect alone; also fill in "Starts per window"');
+      }
       const windowMs = isChanged("window") ? toNumber("window", 1_000) : stored?.window_ms;
       return max ? { max, window_ms: windowMs ?? 1_000 } : null;
     };
@@ -113,17 +126,24 @@ function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit
       ...isChanged("group") && { group_concurrency: toNumber("group") },
       ...(isChanged("max") || isChanged("window")) &&
         { rate_limit: await readRateLimit() },
-      ...isChanged("retention") && { failed_retention_ms: toNumber("retention", 86_400_000) },
+      ...isChanged("retention") && { failed_retention_ms: toNumber("retention", DAY_MS) },
     });
     return "The settings are saved.";
   };
   /** @param {string} label @param {string} name @param {object} props @param {string} [hint] */
   const input = (label, name, props, hint) =>
-    field(label, { name, type: "number", min: 1, defaultValue: initial[name], ...props }, hint);
-  const fraction = { min: 0.001, step: "any" };
+    field(
+      label,
+      { name, type: "number", min: 1, max: MAX_COUNT, defaultValue: initial[name], ...props },
+      hint,
+    );
+  // A stored value that is below the usual minimum must not keep the other fields from being saved.
+  const fraction = (/** @type {string} */ name, /** @type {number} */ max) => (
+    { min: Math.min(0.001, Number(initial[name] || 1)), max, step: "any" }
+  );
   return actionButton(
     app,
-    { label: "Configure", title: `Settings of queue ${queue.name}`, run },
+    { label: "Configure", title: `Settings of queue ${formatName(queue)}`, run },
     "These hold for all workers together. An empty field restores the default.",
     h(
       "div",
@@ -135,12 +155,12 @@ function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit
       "div",
       { class: "fields" },
       input("Starts per window", "max", { placeholder: "No limit" }),
-      input("Window in seconds", "window", fraction),
+      input("Window in seconds", "window", fraction("window", MAX_WINDOW_SECONDS)),
     ),
     input(
       "Days to keep failed messages",
       "retention",
-      fraction,
+      fraction("retention", MAX_RETENTION_DAYS),
       "Older ones are deleted at once. This cannot be undone.",
     ),
   );

@@ -23,6 +23,7 @@ import { Chart } from "./charts.js";
 import {
   apiPath,
   formatHolds,
+  formatName,
   groupTable,
   LABELS,
   linkTo,
@@ -31,7 +32,7 @@ import {
   queueControls,
   STATES,
 } from "./queue_controls.js";
-/** @import { Queue, QueuedMessage, QueueGroup, QueueMinute } from "../api_types.ts" */
+/** @import { Queue, QueuedMessage, QueueGroup, QueueMinute, QueueSettings } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 /** @import { QueueName, State } from "./queue_controls.js" */
 
@@ -69,23 +70,14 @@ export function Queues(app) {
   return h(app.query.has("id") ? Lookup : Messages, app);
 }
 
-/**
- * Formats a queue's name with its database, if it has one. Every Deno KV queue is named "default", so the
- * name alone is not enough.
- * @param {QueueName} queue
- */
-function formatName({ db, name }) {
-  return db ? `${name} in database ${db}` : name;
-}
-
 /** @param {QueueName} queue @param {string | undefined} id */
 function linkToMessage({ db, name }, id) {
   return withQuery("#/queues", { db, name, id });
 }
 
 /**
- * Names the queues that are nearly full, paused or have failed messages, among those that the viewer can
- * read.
+ * Names the queues that are nearly full, paused, or have failed messages or blocked groups, among those that
+ * the viewer can read.
  * @param {App} app
  */
 export function QueueNotices({ paused }) {
@@ -94,6 +86,8 @@ export function QueueNotices({ paused }) {
   const stopped = queues.filter(({ is_paused }) => is_paused);
   const failing = queues.filter(({ failed }) => failed > 0);
   const failedCount = failing.reduce((sum, { failed }) => sum + failed, 0);
+  const blocked = queues.filter(({ blocked_groups }) => blocked_groups > 0);
+  const blockedCount = blocked.reduce((sum, { blocked_groups }) => sum + blocked_groups, 0);
   return [
     queueNotice(
       `${pluralize(full.length, "queue is", "queues are")} full or nearly full`,
@@ -113,6 +107,16 @@ export function QueueNotices({ paused }) {
       `${pluralize(failedCount, "queue message has", "queue messages have")} failed`,
       failing.map((queue) =>
         h("a", { href: linkTo(queue, "failed") }, `${formatName(queue)} (${count(queue.failed)})`)
+      ),
+    ),
+    queueNotice(
+      `Failed messages block ${pluralize(blockedCount, "group", "groups")}`,
+      blocked.map((queue) =>
+        h(
+          "a",
+          { href: linkTo(queue, "groups") },
+          `${count(queue.blocked_groups)} in queue ${formatName(queue)}`,
+        )
       ),
     ),
   ];
@@ -265,13 +269,17 @@ function Lookup(app) {
   const id = query.get("id") ?? "";
   const path = apiPath(queue, `messages/${encodeURIComponent(id)}`, { full_preview: true });
   /** @param {AbortSignal} signal @returns {Promise<QueuedMessage | null>} */
-  const load = (signal) =>
+  const loadMessage = (signal) =>
     request(path, { signal }).catch((error) => {
       if (error instanceof ApiError && error.status === 404) return null;
       throw error;
     });
-  const result = useLiveData(path, { load, pollMs: POLL_MS, paused });
-  const message = result.data;
+  const result = useLiveData(path, {
+    load: (signal) => Promise.all([loadMessage(signal), request(apiPath(queue, "settings"), { signal })]),
+    pollMs: POLL_MS,
+    paused,
+  });
+  const [message, settings] = result.data ?? [];
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
@@ -279,7 +287,7 @@ function Lookup(app) {
     loadingState(app, result),
     message === null && placeholder("Not found: the job is completed, cancelled, dropped or unknown."),
     message && h("p", { role: "status" }, "This message is ", h("strong", null, message.state), "."),
-    message && messageTable(app, queue, message.state, [message]),
+    message && messageTable(app, queue, settings, message.state, [message]),
     h("div", { class: "toolbar" }, h("a", { href: linkTo(queue, message?.state) }, "Back to the queue")),
   );
 }
@@ -311,17 +319,22 @@ function Groups(app) {
   const paths = [true, false].map((blocked) => apiPath(queue, "groups", { blocked, limit: LISTED_GROUPS }));
   const result = useLiveData(paths.join(), {
     load: (signal) =>
-      Promise.all([apiPath(queue, "stats"), ...paths].map((path) => request(path, { signal }))),
+      Promise.all(
+        [apiPath(queue, "stats"), apiPath(queue, "settings"), ...paths].map((path) =>
+          request(path, { signal })
+        ),
+      ),
     pollMs: NOTICE_POLL_MS,
     paused,
   });
-  const [stats, ...pages] = result.data ?? [];
+  const [stats, settings, ...pages] = result.data ?? [];
   /** @type {QueueGroup[]} */
   const listed = pages.flatMap(({ groups }) => groups);
   const groups = [...new Map(listed.map((group) => [group.name, group])).values()];
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
+    stats && queueControls(app, stats, settings),
     h("div", { class: "toolbar" }, stateTabs(queue, "groups", stats)),
     loadingState(app, result),
     stats && (groups.length === 0 ? placeholder("No message has a group.") : groupTable(queue, groups)),
@@ -382,7 +395,7 @@ function Messages(app) {
       stateTabs(queue, state, stats),
       app.identity.role !== "read" &&
         (queue.group
-          ? page?.messages.length > 0 && purgeGroupButton(app, queue, state)
+          ? page?.messages.length > 0 && purgeGroupButton(app, queue, settings, state)
           : stats?.[state] > 0 && bulkActions(app, stats, state)),
     ),
     loadingState(app, result),
@@ -397,7 +410,7 @@ function Messages(app) {
     page &&
       (page.messages.length === 0
         ? placeholder(`No ${state} messages.`)
-        : messageTable(app, queue, state, page.messages)),
+        : messageTable(app, queue, settings, state, page.messages)),
     h(
       "div",
       { class: "toolbar" },
@@ -470,38 +483,67 @@ function foldedError(error) {
   );
 }
 
-/** @param {App} app @param {QueueName} queue @param {State} state @param {QueuedMessage[]} messages */
-function messageTable(app, queue, state, messages) {
+/** Whether a group's messages in this state block it. @param {QueueSettings} settings @param {State} state */
+function blocksGroup({ group_concurrency }, state) {
+  return state === "failed" && group_concurrency === 1;
+}
+
+/** A warning in a dialog that deletes failed messages. @param {string} groups those that they block */
+function unblockingNotice(groups) {
+  return h(
+    "p",
+    { class: "notice" },
+    `The next job of ${groups} will start, once no failed one is left in it.`,
+  );
+}
+
+/**
+ * @param {App} app @param {QueueName} queue @param {QueueSettings} settings
+ * @param {State} state @param {QueuedMessage[]} messages
+ */
+function messageTable(app, queue, settings, state, messages) {
+  const describe = (/** @type {string} */ id) => `message ${id} of queue ${formatName(queue)}`;
   return table(messages, ({ id }) => id, {
     Message: (
       message,
     ) => [
       h(FoldedPayload, { queue, message }),
       h("small", null, h("a", { href: linkToMessage(queue, message.id) }, message.id)),
+      // A group's name can be a URL, which would leave no width for the error in a column of its own.
+      message.group !== null &&
+      h(
+        "small",
+        { class: "group" },
+        "Group ",
+        h("a", { href: linkTo({ ...queue, group: message.group }, state) }, message.group),
+      ),
     ],
-    Group: messages.some(({ group }) => group !== null) &&
-      (({ group }) => group === null ? "–" : h("a", { href: linkTo({ ...queue, group }, state) }, group)),
     Priority: messages.some(({ priority }) => priority !== 0) && (({ priority }) => priority),
     Attempts: ({ attempts }) => count(attempts),
     [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
     "Last error": ({ error }) => error === null ? "–" : foldedError(error),
-    Actions: app.identity.role !== "read" && (({ id }) => [
+    Actions: app.identity.role !== "read" && (({ id, group }) => [
       state === "failed" && actionButton(app, {
         label: "Retry",
-        title: `Retry message ${id}?`,
+        title: `Retry ${describe(id)}?`,
         run: () => post(queue, "retry", { id }).then(() => "The message is ready again."),
       }, "It becomes ready, with all its attempts."),
       state === "delayed" && actionButton(app, {
         label: "Run now",
-        title: `Run message ${id} now?`,
+        title: `Run ${describe(id)} now?`,
         run: () => post(queue, "retry", { id }).then(() => "The message is ready."),
       }, "It stops waiting, and keeps its attempts and last error."),
-      actionButton(app, {
-        label: "Delete",
-        title: `Delete message ${id}?`,
-        destructive: true,
-        run: () => post(queue, "cancel", { id }).then(() => "The message was deleted."),
-      }, "This cancels the job, and cannot be undone. A running handler may keep working until it notices."),
+      actionButton(
+        app,
+        {
+          label: "Delete",
+          title: `Delete ${describe(id)}?`,
+          destructive: true,
+          run: () => post(queue, "cancel", { id }).then(() => "The message was deleted."),
+        },
+        "This cancels the job, and cannot be undone. A running handler may keep working until it notices.",
+        group !== null && blocksGroup(settings, state) && unblockingNotice(`group ${group}`),
+      ),
     ]),
   });
 }
@@ -512,32 +554,38 @@ function bulkActions(app, queue, state) {
   return [
     state === "failed" && actionButton(app, {
       label: "Retry all",
-      title: `Retry ${format(queue.failed)}?`,
+      title: `Retry ${format(queue.failed)} of queue ${formatName(queue)}?`,
       run: () => post(queue, "retry-all", {}).then(({ count }) => `Retrying ${format(count)}.`),
     }, "Each becomes ready, with all its attempts."),
     actionButton(
       app,
       {
         label: "Purge",
-        title: `Delete ${format(queue[state])}?`,
+        title: `Delete ${format(queue[state])} of queue ${formatName(queue)}?`,
         destructive: true,
         run: () => post(queue, "purge", { state }).then(({ count }) => `Deleted ${format(count)}.`),
       },
-      `This deletes all ${state} messages of ${queue.name}, including any that arrive meanwhile. It cannot be undone.`,
+      `This deletes all its ${state} messages, including any that arrive meanwhile. It cannot be undone.`,
+      state === "failed" && queue.blocked_groups > 0 && unblockingNotice("each blocked group"),
     ),
   ];
 }
 
-/** @param {App} app @param {QueueName} queue @param {State} state */
-function purgeGroupButton(app, queue, state) {
+/** @param {App} app @param {QueueName} queue @param {QueueSettings} settings @param {State} state */
+function purgeGroupButton(app, queue, settings, state) {
   const { group } = queue;
-  return actionButton(app, {
-    label: "Purge",
-    title: `Delete the ${state} messages of group ${group}?`,
-    destructive: true,
-    run: () =>
-      post(queue, "purge", { state, group }).then(({ count }) =>
-        `Deleted ${pluralize(count, "message", "messages")}.`
-      ),
-  }, "This includes any that arrive meanwhile. It cannot be undone.");
+  return actionButton(
+    app,
+    {
+      label: "Purge",
+      title: `Delete the ${state} messages of group ${group} in queue ${formatName(queue)}?`,
+      destructive: true,
+      run: () =>
+        post(queue, "purge", { state, group }).then(({ count }) =>
+          `Deleted ${pluralize(count, "message", "messages")}.`
+        ),
+    },
+    "This includes any that arrive meanwhile. It cannot be undone.",
+    blocksGroup(settings, state) && unblockingNotice(`group ${group}`),
+  );
 }
