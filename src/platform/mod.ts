@@ -34,4 +34,3 @@ export { probeHttp } from "./net/http_probe.ts";
 export { loadBuiltIn } from "./built_in_modules.ts";
 export { CAN_SEND_SIGNALS, DEVELOPMENT_ONLY_WARNING, IS_WINDOWS, onSignal } from "./operating_system.ts";
 export { LOOPBACK_HOSTS } from "./net/proxies.ts";
-export { DescendantMarker } from "./workarounds/descendant_marker.ts";

@@ -1,16 +1,48 @@
-/** `client lock` with real processes: the guard, signal forwarding and the inspector. */
-import { assertEquals } from "@std/assert";
+/**
+ * `client lock` with real processes: the guard, signal forwarding and the inspector.
+ *
+ * The file starts a node, and then runs itself again in a PID namespace, so that a broken search for
+ * descendants cannot kill the host's other processes.
+ */
+import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { readLines } from "../../src/cli/terminal/lines.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { findLiveProcesses, killAll } from "../../src/cli/commands/lock/process_tree.ts";
-import { programCommand } from "../support/processes/program.ts";
+import { programCommand, shellLine } from "../support/processes/program.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { permitted } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const SLEEP = "/bin/sleep 120";
-/** Hides `ps` and `grep`. */
-const NO_TOOLS = { PATH: "/nonexistent" };
+const NO_PATH = { PATH: "/nonexistent" };
+/** Starts a process without the guard's variable, and returns once that process is an orphan. */
+const ORPHAN = `env -i /bin/sh -c '${SLEEP} & echo $!'`;
+/** Like `ORPHAN`, in a new session. */
+const DAEMON = `setsid ${ORPHAN}`;
+/** The folder of the cluster's configuration. Only the run inside the namespace has it. */
+const clusterFolder = Deno.args[0] === "--isolated" ? Deno.args[1] : undefined;
+
+/** Runs a command in a new PID namespace, under a shell that reaps orphans. */
+function runIsolated(...command: string[]): Promise<Deno.CommandOutput> {
+  const script = 'sleep 0.05; "$@"; exit'; // start times have a resolution of 10 ms
+  const unshare =
+    'exec unshare $([ "$(id -u)" = 0 ] || echo --map-root-user) --pid --mount-proc --kill-child "$@"';
+  return new Deno.Command("sh", { args: ["-c", unshare, "sh", "sh", "-c", script, "sh", ...command] })
+    .output();
+}
+
+/** Returns the command line of `command`, which is `lock` or `elect` with options, for a new lock. */
+function lockCommand(command: readonly string[], script: string): string[] {
+  const lock = ["client", ...command, crypto.randomUUID(), "--timeout", "60s"];
+  const { program, args } = programCommand([...lock, "--", "/bin/sh", "-c", script]);
+  return [program, ...args.toSpliced(1, 0, "--allow-run")];
+}
+
+async function isRunning(pid: string | undefined): Promise<boolean> {
+  assert(Number(pid) > 0, `not a pid: ${pid}`);
+  return (await findLiveProcesses([{ pid: Number(pid) }])).length > 0;
+}
 
 /** Runs a shell script under a new lock. */
 function startWrapper(
@@ -19,10 +51,13 @@ function startWrapper(
   env: Record<string, string> = {},
   command = ["lock", "--ttl", "120s"],
 ) {
-  const lock = ["client", ...command, crypto.randomUUID(), "--timeout", "60s"];
-  const { program, args } = programCommand([...lock, "--", "/bin/sh", "-c", script]);
+  return startCommand(cwd, lockCommand(command, script), env);
+}
+
+/** Starts a command in a new session, and collects its output. */
+function startCommand(cwd: string, [program = "", ...args]: string[], env: Record<string, string> = {}) {
   const child = new Deno.Command(program, {
-    args: args.toSpliced(1, 0, "--allow-run"),
+    args,
     cwd,
     env,
     stdin: "null",
@@ -43,6 +78,8 @@ function startWrapper(
     allExited: () => eventually("all descendants to exit", WAIT_TIMEOUT_MS, () => closed),
     async [Symbol.asyncDispose]() {
       killAll([-child.pid], "SIGKILL");
+      // A script prints the pid of each process that it may leave in another session.
+      killAll(lines.map(Number).filter((pid) => pid > 1), "SIGKILL");
       await Promise.all([child.status, reading]);
     },
   };
@@ -52,23 +89,34 @@ function isInspectorOpen(): Promise<boolean> {
   return Deno.connect({ port: 9229 }).then((connection) => (connection.close(), true), () => false);
 }
 
-Deno.test({
-  name: named("the lock wrapper on Linux"),
-  ignore: !isAllowed || Deno.build.os !== "linux",
-  async fn(t) {
+if (clusterFolder === undefined) {
+  const canIsolate = isAllowed && await runIsolated("true").then(({ success }) => success, () => false);
+  Deno.test(named("the lock wrapper on Linux (needs a PID namespace)"), { ignore: !canIsolate }, async () => {
     await using cleanup = new AsyncDisposableStack();
     const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
     cleanup.defer(() => Deno.removeSync(folder, { recursive: true }));
     const cluster = new LocalCluster(folder, 1, programCommand);
     cleanup.defer(() => cluster.killAll());
     cluster.start(1);
-
-    await t.step("forwards signals, and SIGKILL kills all descendants, without ps", async () => {
+    const test = ["test", "--allow-all", "--no-check", fileURLToPath(import.meta.url)];
+    const { success, stdout, stderr } = await runIsolated(
+      Deno.execPath(),
+      ...test,
+      "--",
+      "--isolated",
+      folder,
+    );
+    assert(success, await new Blob([stdout, stderr]).text());
+  });
+} else {
+  const folder = clusterFolder;
+  Deno.test("the lock wrapper", async (t) => {
+    await t.step("forwards signals, and SIGKILL kills all descendants, without a PATH", async () => {
       const names = ["USR1", "USR2", "ALRM", "HUP", "INT", "QUIT", "TERM", "WINCH", "ABRT"] as const;
       const traps = names.map((name) => `trap 'echo ${name}' ${name}`).join("; ");
       const script = `${traps}; (trap '' TERM HUP; ${SLEEP} & echo ready; wait) & until wait; do :; done`;
       const portWasTaken = await isInspectorOpen();
-      await using wrapper = startWrapper(folder, script, NO_TOOLS);
+      await using wrapper = startWrapper(folder, script, NO_PATH);
       await wrapper.printed("ready");
       await sleep(600); // Deno arms its SIGUSR1 handler after 500 ms
       for (const name of names) {
@@ -115,12 +163,89 @@ Deno.test({
       assertEquals(Deno.statSync(`${folder}/done`).isFile, true);
     });
 
-    await t.step("waits for those that have lost their environment, or their descriptors", async () => {
-      for (const start of ["env -i /bin/sh", "3<&- /bin/sh"]) {
-        await using wrapper = startWrapper(folder, `${start} -c '/bin/sleep 1.5; : > found' & sleep 0.3`);
+    await t.step("waits for those that have lost their environment, or their limit", async () => {
+      for (const start of ["env -i /bin/sh", "prlimit --locks=unlimited: /bin/sh"]) {
+        await using wrapper = startWrapper(folder, `${start} -c '(/bin/sleep 1; : > found) &'`);
         await wrapper.child.status;
         Deno.removeSync(`${folder}/found`);
       }
+    });
+
+    await t.step("leaves a daemon running, but waits for the other orphans", async () => {
+      await using wrapper = startWrapper(folder, `${DAEMON}; echo ready; (sleep 0.5; : > waited) & exit 3`);
+      await eventually(
+        "drafty to exit",
+        WAIT_TIMEOUT_MS,
+        async () => !await isRunning(`${wrapper.child.pid}`),
+      );
+      Deno.removeSync(`${folder}/waited`);
+      assertEquals([(await wrapper.child.status).code, await isRunning(wrapper.lines[0])], [3, true]);
+    });
+
+    await t.step("ends a daemon too if a signal ends the program, the wait or drafty", async () => {
+      const whenWaiting = "(while kill -0 $$; do sleep 0.1; done 2>&-; sleep 0.5; kill $PPID; sleep 120) &";
+      for (const ending of ["kill -9 $$", whenWaiting, "kill -9 $PPID"]) {
+        await using wrapper = startWrapper(folder, `${DAEMON}; ${ending}`);
+        await wrapper.allExited();
+      }
+    });
+
+    await t.step("ends a daemon that an orphan starts as it is terminated", async () => {
+      const orphan =
+        `(trap "setsid sh -c '${SLEEP} & echo \\$!'; exit" TERM; ${SLEEP} & sleep 0.2; kill -9 $$; wait)`;
+      await using wrapper = startWrapper(folder, `${orphan} & wait`);
+      await wrapper.allExited();
+      assertEquals(wrapper.lines.length, 1);
+    });
+
+    await t.step("finds the descendants of nested locks, at each level", async () => {
+      const nest = (script: string, ...command: string[]) => shellLine(lockCommand(command, script));
+      // Each elect must end its own daemons, including one that an inner lock has left, and no others.
+      const inner = nest(`${DAEMON}; ${nest(DAEMON, "lock")}`, "elect");
+      const script = `${DAEMON}; ${inner}; echo ready; until [ -e checked ]; do sleep 0.1; done`;
+      await using wrapper = startWrapper(folder, script, {}, ["elect"]);
+      await wrapper.printed("ready");
+      assertEquals(await Promise.all(wrapper.lines.slice(0, 3).map(isRunning)), [true, false, false]);
+      Deno.writeTextFileSync(`${folder}/checked`, "");
+      await wrapper.allExited();
+    });
+
+    await t.step("passes on exactly the caller's descriptors, and variables of any name", async () => {
+      const list = "cd /proc/$$; echo fd/*; cat <&3; grep -ao log.level=debug environ";
+      const caller = ["sh", "-c", 'echo host > hosts; exec env log.level=debug "$@" 3< hosts 7< hosts', "sh"];
+      await using direct = startCommand(folder, [...caller, "/bin/sh", "-c", list]);
+      await using wrapper = startCommand(folder, [...caller, ...lockCommand(["lock"], list)]);
+      await Promise.all([direct.allExited(), wrapper.allExited()]);
+      assertEquals(wrapper.lines, direct.lines);
+    });
+
+    await t.step("spares the caller and its other children, whatever marks it can set", async () => {
+      const caller =
+        `exec 3>&1 4>&2; (sleep 0.5; exec ${SLEEP}) & TMPDIR=/nonexistent "$@" && kill -s USR1 $!; wait $!; echo "ended by $(kill -l $?)"`;
+      const cases = [
+        { limits: ["--locks=100"], orphan: ORPHAN },
+        { limits: ["--locks=100", "--rss=1000000000", "--rttime=1000000"], orphan: `${SLEEP} &` },
+      ];
+      for (const { limits, orphan } of cases) {
+        const elect = lockCommand(["elect"], `sleep 0.5; ${orphan}`);
+        await using wrapper = startCommand(folder, [
+          "prlimit",
+          ...limits,
+          "sh",
+          "-c",
+          caller,
+          "sh",
+          ...elect,
+        ]);
+        await wrapper.allExited();
+        assertEquals(wrapper.lines.at(-1), "ended by USR1");
+      }
+    });
+
+    await t.step("takes neither an older process nor a reused pid for a descendant", async () => {
+      const matchingAll = await findLiveProcesses([], { variable: "PATH", limit: "unlimited" });
+      assertEquals(matchingAll.filter(({ pid }) => pid === 1), []);
+      assertEquals(await findLiveProcesses([{ pid: Deno.pid, startTime: "1" }]), []);
     });
 
     await t.step("ends that wait on SIGINT, which background jobs ignore", async () => {
@@ -143,8 +268,7 @@ Deno.test({
       await using wrapper = startWrapper(folder, `${SLEEP} & echo $!; echo ready; exit 3`, {}, command);
       await wrapper.printed("ready");
       assertEquals((await wrapper.child.status).code, 3);
-      const pid = Number(wrapper.lines[0]);
-      assertEquals(await findLiveProcesses([pid]), [pid]);
+      assertEquals(await isRunning(wrapper.lines[0]), true);
     });
-  },
-});
+  });
+}

@@ -20,6 +20,17 @@ function whenProgramRuns(act: () => void): Disposable {
   return { [Symbol.dispose]: () => RunningProgram.prototype.exitCode = exitCode };
 }
 
+/** Makes every process look like another user's. */
+function denySignals(): Disposable {
+  const { kill } = Deno;
+  Object.assign(Deno, {
+    kill() {
+      throw new Deno.errors.PermissionDenied();
+    },
+  });
+  return { [Symbol.dispose]: () => void Object.assign(Deno, { kill }) };
+}
+
 // The lock is lost at 85% of the TTL, so the program is killed at 95%, before another holder can start.
 Deno.test(named("a program that has lost its lock gets a tenth of the TTL to exit"), {
   ignore: !isAllowed || Deno.build.os === "windows",
@@ -73,12 +84,7 @@ Deno.test(named("a program that may not be signalled is reported as running on")
 }, async () => {
   await using cluster = new StoreCluster();
   using cleanup = new DisposableStack();
-  cleanup.adopt(Deno.kill, (kill) => Object.assign(Deno, { kill }));
-  Object.assign(Deno, {
-    kill() {
-      throw new Deno.errors.PermissionDenied();
-    },
-  });
+  cleanup.use(denySignals());
   cleanup.use(whenProgramRuns(() => cluster.pass(1_500))); // the lease expires
   const { err } = await run(
     "lock",
@@ -92,6 +98,16 @@ Deno.test(named("a program that may not be signalled is reported as running on")
     "60",
   );
   assertMatch(err, /not permitted to send SIGTERM to pid \d+, so sleep runs on without the lock/);
+});
+
+Deno.test(named("elect does not wait for a daemon that it may not signal"), {
+  ignore: !isAllowed || Deno.build.os !== "linux",
+}, async () => {
+  await using cluster = new StoreCluster();
+  using _ = denySignals();
+  const daemon = ["setsid", "sh", "-c", "sleep 3 > /dev/null 2>&1 &"];
+  const { err } = await run("elect", "a", "--server", cluster.addresses[0]!, "--", ...daemon);
+  assertMatch(err, /^drafty: not permitted to send SIGTERM to pid \d+.*\n$/);
 });
 
 slowTest(named("a release that is given up is reported"), async () => {

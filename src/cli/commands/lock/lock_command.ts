@@ -38,7 +38,7 @@ const OPTIONS = {
     "lease TTL: how long others wait if this host fails (default: 10s)",
     duration(1, HOUR_MS),
   ),
-  leaveRunning: flag("release the lock when the program exits, even if it has started a daemon"),
+  leaveRunning: flag("release the lock when the program exits, and leave its descendants running"),
   db: DATABASE,
 };
 
@@ -55,14 +55,15 @@ const lock = defineClientCommand({
   name: "lock",
   summary: "run a program while holding a distributed lock",
   usage: ["lock NAME [--max-wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
-  details: `On Linux, the lock is held until the program and its descendants have exited.
+  details: `On Linux, the lock is held until the program and its descendants have exited, except daemons
+(those in another session), which are left running unless a signal ends the program.
 
 Exits with the program's exit code, 8 if the wait timed out, or 9 if the lock was lost. When the lock is
 lost, the program and its descendants receive SIGTERM, then SIGKILL. If drafty dies, even by SIGKILL, a
 guard process kills them. Other signals are forwarded.
 
-The program can outlive the lock if drafty is stopped (SIGSTOP), if the guard is killed too, or if it
-daemonizes, clears its environment and closes its descriptors. To detach from a terminal, use setsid rather than nohup.
+The program can outlive the lock if drafty is stopped (SIGSTOP), or if the guard is killed too.
+To detach drafty from a terminal, use setsid rather than nohup.
 
 A paused program cannot notice that it has lost the lock. DRAFTY_FENCING_TOKEN therefore holds a fencing
 token, which increases with each holder. The protected resource should reject a token lower than one it
@@ -78,7 +79,7 @@ const elect = defineClientCommand({
   usage: ["elect NAME [--max-wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
   details:
     `Run it on several hosts: the next takes over when one exits or fails. It works like drafty lock, but
-terminates the descendants that the program leaves behind, with SIGTERM and, after the TTL, SIGKILL.`,
+terminates the descendants that the program leaves behind, even daemons, with SIGTERM and, after the TTL, SIGKILL.`,
   examples: ["drafty elect scheduler -- ./scheduler"],
   run: (context) => runLocked(context, "elect"),
 });
@@ -211,14 +212,13 @@ function startGuard(): ProcessGuard {
 
 function start({ program, args }: CommandLine, token: string, guard: ProcessGuard): Deno.ChildProcess {
   try {
-    return new Deno.Command(program, {
+    return guard.marker.spawn(program, {
       args: [...args],
-      env: { [guard.marker.variable]: "1", DRAFTY_FENCING_TOKEN: token },
-      ...guard.marker.programOptions,
+      env: { DRAFTY_FENCING_TOKEN: token },
       stdin: "inherit",
       stdout: "inherit",
       stderr: "inherit",
-    }).spawn();
+    });
   } catch (error) {
     void guard.dismiss();
     throw new UsageError(`cannot run ${program}: ${errorMessage(error)}; specify an executable after --`);

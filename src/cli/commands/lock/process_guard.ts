@@ -8,29 +8,28 @@
  *
  * @module
  */
-import { DescendantMarker } from "../../../platform/mod.ts";
-import { SHELL, WALK_SCRIPT } from "./process_tree.ts";
+import { DescendantMarker } from "./descendant_marker.ts";
+import { formatProcessIds, type ProcessId, shellCommand, WALK_SCRIPT } from "./process_tree.ts";
 
 /**
  * The guard's shell script, which kills the tracked processes and their descendants when its input closes,
- * unless it has read the line "dismiss". Any other line replaces the list of tracked processes. All processes
- * are stopped before any is killed: otherwise they could fork during the walk of the process tree, or be
- * reparented out of its reach. The marker environment variable, named by $1, finds processes that are already
- * orphaned, and the program itself if drafty died before reporting its pid.
+ * unless it has read the line "dismiss". Any other line, `LIMIT,PROCESSES`, replaces the marked limit and the
+ * tracked processes. All processes are stopped before any is killed: otherwise they could fork during the walk
+ * of the process tree, or be reparented out of its reach. The variable named by $1 and the limit in $2 find
+ * processes that are already orphaned, and the program itself if drafty died before reporting its pid.
  */
 const GUARD_SCRIPT = `
-trap '' HUP INT QUIT TERM USR1 USR2 ALRM
 ${WALK_SCRIPT}
-roots=
+limit=$2 roots=
 while read -r line; do
   [ "$line" = dismiss ] && exit
-  roots=$line
+  limit=\${line%,*} roots=\${line#*,}
 done
 visit() { kill -s STOP "$1"; }
 for pass in 1 2 3 4 5 6 7 8; do
   found=
   walk $roots
-  walk_marked "$1"
+  walk_marked "$1" "$limit"
   [ "$found" = "$roots" ] && break
   roots=$found
 done
@@ -48,20 +47,17 @@ export class ProcessGuard {
    * unguarded.
    */
   constructor() {
-    this.#process = new Deno.Command(SHELL, {
-      args: ["-c", GUARD_SCRIPT, "lock-guard", this.marker.variable],
-      ...this.marker.searchOptions,
+    this.#process = shellCommand(GUARD_SCRIPT, [this.marker.variable, this.marker.limit ?? ""], {
       stdin: "piped",
       stdout: "null",
-      stderr: "null",
       detached: true, // survives signals to our process group
     }).spawn();
     this.#input = this.#process.stdin.getWriter();
   }
 
   /** Sets the processes to kill, along with their descendants. */
-  track(pids: readonly number[]): void {
-    this.#send(pids.join(" "));
+  track(processes: readonly ProcessId[]): void {
+    this.#send(`${this.marker.limit ?? ""},${formatProcessIds(processes)}`);
   }
 
   /** Kills the tracked processes now. */
