@@ -8,11 +8,14 @@ import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import type { CallOptions, StreamedReadOptions } from "../../calls/mod.ts";
 import { type Page, PageQueue } from "../transport/page_queue.ts";
+import { ReadAheadBudget } from "../transport/read_ahead_budget.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Caller } from "./caller.ts";
 
 /** A subscription fails with `SlowConsumerError` above this many unconsumed responses. */
 const MAX_BUFFERED_RESPONSES = 256;
+/** Each client's budget, for its streams that have `maxBufferedBytes`. */
+const budgets = new WeakMap<Caller, ReadAheadBudget>();
 
 /** An async iterator over the pages of a streamed response. Only one `next()` may be pending at a time. */
 export interface ResponseStream<Item> extends AsyncIterable<Item, void> {
@@ -37,6 +40,7 @@ export class PageStream<Item> implements ResponseStream<Item> {
   readonly #queue: PageQueue;
   #limits: CallLimits | undefined;
   #removeListener: (() => void) | undefined;
+  #leaveBudget: (() => void) | undefined;
   #isClosed = false;
 
   constructor(
@@ -95,8 +99,16 @@ export class PageStream<Item> implements ResponseStream<Item> {
       // Cancel now: the consumer may never call `next()` again, and the node would keep sending.
       this.#queue.cancel?.();
     });
+    if (this.#queue.maxBytes < Infinity) this.#joinBudget();
     this.#caller.stream(this.#request, limits, this.#queue, this.#options?.serverIndex);
     return limits;
+  }
+
+  #joinBudget(): void {
+    const budget = budgets.get(this.#caller) ?? new ReadAheadBudget();
+    budgets.set(this.#caller, budget);
+    this.#leaveBudget = budget.add(this.#queue);
+    this.#queue.onResize = () => budget.update();
   }
 
   #close(): void {
@@ -104,5 +116,6 @@ export class PageStream<Item> implements ResponseStream<Item> {
     this.#removeListener?.();
     this.#queue.end({});
     this.#queue.cancel?.();
+    this.#leaveBudget?.();
   }
 }

@@ -7,6 +7,7 @@
  */
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import { SlowConsumerError } from "../../calls/mod.ts";
+import type { BufferedStream } from "./read_ahead_budget.ts";
 
 export type Page = ClientResponseOf<"QueryResponse" | "SubscribeResponse">;
 
@@ -46,11 +47,11 @@ function mergePages(last: EventPage, page: EventPage): EventPage | undefined {
   return { ...page, events: last.events.concat(page.events) };
 }
 
-export class PageQueue {
+export class PageQueue implements BufferedStream {
   readonly #maxPages: number;
-  readonly #maxBytes: number;
+  readonly maxBytes: number;
   /** The size of the query results that have not been taken. */
-  #bufferedBytes = 0;
+  bufferedBytes = 0;
   #pages: Page[] = [];
   /**
    * The pages that the consumer is working through, in reverse order. They no longer count towards
@@ -66,14 +67,16 @@ export class PageQueue {
   onFirstPage: ((page: Page) => void) | undefined;
   /** Stops or resumes reading from the connection that feeds this queue. */
   setPaused: ((isPaused: boolean) => void) | undefined;
+  /** Called when `bufferedBytes` has changed. */
+  onResize: (() => void) | undefined;
 
   /**
    * @param maxPages the stream fails when more pages than this are buffered
-   * @param maxBytes reading is paused while more bytes of query results than this are buffered
+   * @param maxBytes a `ReadAheadBudget` pauses reading while more bytes of query results are buffered
    */
   constructor(maxPages = Infinity, maxBytes = Infinity) {
     this.#maxPages = maxPages;
-    this.#maxBytes = maxBytes;
+    this.maxBytes = maxBytes;
   }
 
   /** Whether a page has arrived. From then on, the request can no longer be retried. */
@@ -124,8 +127,8 @@ export class PageQueue {
 
   #count(page: Page, sign: 1 | -1): void {
     if (page.type !== "QueryResponse") return;
-    for (const { length } of page.results) this.#bufferedBytes += sign * length;
-    this.setPaused?.(this.#bufferedBytes > this.#maxBytes);
+    for (const { length } of page.results) this.bufferedBytes += sign * length;
+    this.onResize?.();
   }
 
   /** Resolves when a page arrives or the stream ends. */

@@ -8,9 +8,15 @@ import {
   RequestError,
   TimeoutError,
 } from "../../../src/client/mod.ts";
+import { READ_AHEAD_BYTES } from "../../../src/client/transport/read_ahead_budget.ts";
 import { createRejection } from "../../../src/service/requests/request_memory.ts";
 import { PAUSE } from "../../../src/state_machine/mod.ts";
-import { type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
+import {
+  slowVirtualTest,
+  type VirtualHost,
+  type VirtualStore,
+  virtualTest,
+} from "../../support/client/virtual_store.ts";
 
 /** More keys than a list gets in one response. */
 const MANY = 5_000;
@@ -106,19 +112,12 @@ virtualTest("a loop that has yielded throws if the node fails in mid-transfer", 
   assertStringIncludes(error.message, "consistent: false");
 });
 
-virtualTest("a stream stops reading while its buffer is full, for any time", async (_, host, store) => {
-  const PAGE_COUNT = 100;
+/** Makes the store respond to every request with `count` pages. Returns how many bytes the client has read. */
+function servePages(host: VirtualHost, store: VirtualStore, count: number, pageBytes: number): () => number {
+  const results = [new Uint8Array(pageBytes)];
   store.intercept = async function* () {
-    for (let n = 1; n <= PAGE_COUNT; n++) {
-      const results = [new Uint8Array(100_000)];
-      yield {
-        type: "QueryResponse",
-        more: n < PAGE_COUNT,
-        appliedIndex: 2,
-        isAgeKnown: true,
-        ageMs: 0,
-        results,
-      };
+    for (let n = 1; n <= count; n++) {
+      yield { type: "QueryResponse", more: n < count, appliedIndex: 2, isAgeKnown: true, ageMs: 0, results };
     }
   };
   const connect = host.connect.bind(host);
@@ -127,12 +126,40 @@ virtualTest("a stream stops reading while its buffer is full, for any time", asy
     const stream = await connect(address);
     return { ...stream, read: (buffer) => stream.read(buffer).then((n) => (readBytes += n ?? 0, n)) };
   };
+  return () => readBytes;
+}
+
+virtualTest("a stream stops reading while its buffer is full, for any time", async (_, host, store) => {
+  const PAGE_COUNT = 100;
+  const readBytes = servePages(host, store, PAGE_COUNT, 100_000);
   const pages = host.rpc.queryStream("all", { maxBufferedBytes: 1_000_000 });
   await pages.next();
   await store.pass(60_000);
-  assert(readBytes > 1_000_000 && readBytes < 1_500_000, `read ${readBytes} bytes`);
+  assert(readBytes() > 1_000_000 && readBytes() < 1_500_000, `read ${readBytes()} bytes`);
   assertEquals((await Array.fromAsync(pages)).length, PAGE_COUNT - 1);
 });
+
+slowVirtualTest(
+  "streams share one budget, and an abandoned one leaves the others a part",
+  async (_, host, store) => {
+    const MIB = 2 ** 20;
+    const readBytes = servePages(host, store, 280, MIB / 2);
+    /** Starts a stream, and returns how much the client reads ahead for it, rounded down to 4 MiB. */
+    async function readAhead() {
+      const before = readBytes();
+      const pages = host.rpc.queryStream("all", { maxBufferedBytes: READ_AHEAD_BYTES });
+      await pages.next();
+      await store.pass(10_000);
+      return { pages, mib: Math.floor((readBytes() - before) / (4 * MIB)) * 4 };
+    }
+    const [abandoned, slow] = [await readAhead(), await readAhead()];
+    assertEquals([abandoned.mib, slow.mib], [128, 32]);
+    await abandoned.pages.return();
+    await store.pass(10_000);
+    assert(readBytes() > 256 * MIB, "the slow stream takes over the budget");
+    assertEquals((await Array.fromAsync(slow.pages)).length, 279);
+  },
+);
 
 virtualTest("getMany() of 10,000 keys is one read, in the order asked for", async (client, _, store) => {
   await fill(client, 1_000);
