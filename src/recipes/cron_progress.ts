@@ -5,19 +5,27 @@
  * ```
  * cron/NAME/since/ZONE PATTERN   when that pattern was first deployed
  * cron/NAME/patterns             the progress of each pattern: `State`
- * cron/NAME/last                 the latest handled time of any pattern
+ * cron/NAME/last                 the progress of the pattern that wrote last
  * ```
  *
- * A process of drafty 0.1.0 knows only `since` and `last`, and skips every run up to `last`. Every process
- * writes that key with compare-and-swap, so the two releases never enqueue the same run.
+ * Every process, including one of drafty 0.2.0, writes with a compare-and-swap of `last`, so no two enqueue
+ * the same run.
  *
  * @module
  */
 import { Cron } from "croner";
-import type { AtomicOperation, Client, Entry } from "../client/public.ts";
+import type { AtomicOperation, Client, EnqueueOptions, Entry } from "../client/public.ts";
 
 /** The first and the last of some consecutive runs that were not enqueued. */
 export type Missed = readonly [first: string, last: string];
+
+/** A run to enqueue. */
+export interface Run {
+  readonly dueAt: string;
+  /** The current time if the run is late, because of a restart or an outage. */
+  readonly lateAt: string | undefined;
+  readonly options: EnqueueOptions;
+}
 
 interface PatternProgress {
   readonly timeZone: string;
@@ -27,12 +35,16 @@ interface PatternProgress {
   readonly upTo: string;
   /** The latest of those that were missed. */
   readonly missed?: Missed | undefined;
+  /** The latest run that was enqueued punctually, or "". drafty 0.2.0 does not record it. */
+  readonly punctual?: string | undefined;
+  /** When a run was last enqueued late. */
+  readonly lateAt?: string | undefined;
 }
 
 interface State {
-  /** The value that was written to `last` with this state. Any other value is from a process of 0.1.0. */
+  /** The value that was written to `last` with this state. Any other value was stored by 0.1.0. */
   readonly last: string;
-  /** The latest time that a process of 0.1.0 has handled. Its pattern is unknown, so it counts for all. */
+  /** The latest time that drafty 0.1.0 handled. Its pattern is unknown, so it counts for all. */
   readonly floor: string;
   readonly patterns: readonly PatternProgress[];
 }
@@ -79,7 +91,12 @@ export class CronProgress {
     this.#name = name;
     this.#last = last;
     this.#floor = (last?.text === state?.last ? state?.floor : last?.text) ?? "";
-    this.#own = { ...start, upTo: latest(start.upTo, own?.upTo, this.#floor), missed: own?.missed };
+    this.#own = {
+      ...own,
+      ...start,
+      upTo: latest(start.upTo, own?.upTo, this.#floor),
+      punctual: own === undefined ? "" : findPunctual(own),
+    };
     this.#others = state?.patterns.filter((other) => other !== own) ?? [];
   }
 
@@ -88,22 +105,38 @@ export class CronProgress {
     return this.#own.upTo;
   }
 
-  /** Returns the transaction that records the `missed` runs, if any, and enqueues the run `dueAt`, if any. */
-  advance(missed: Missed | undefined, dueAt: string | undefined): AtomicOperation {
+  /**
+   * Returns the time before which a process that started at `startedAt` must not catch up, or "": the latest
+   * run that another pattern has enqueued punctually. A pattern that has itself caught up since `startedAt`
+   * does not count, because it was down too, and only reached the cluster first.
+   */
+  findCatchUpLimit(startedAt: string): string {
+    const running = this.#others.filter(({ lateAt = "" }) => lateAt < startedAt);
+    return latest("", ...running.map(findPunctual));
+  }
+
+  /** Returns the transaction that records the `missed` runs, if any, and enqueues the `run`, if any. */
+  advance(missed: Missed | undefined, run: Run | undefined): AtomicOperation {
     const own = {
       ...this.#own,
-      upTo: latest(this.upTo, missed?.[1], dueAt),
+      upTo: latest(this.upTo, missed?.[1], run?.dueAt),
       missed: missed ?? this.#own.missed,
+      ...run && (run.lateAt === undefined ? { punctual: run.dueAt } : { lateAt: run.lateAt }),
     };
     const lastKey = `cron/${this.#name}/last`;
-    const last = latest(own.upTo, this.#last?.text);
+    const last = own.upTo;
     const state: State = { last, floor: this.#floor, patterns: [...this.#others, own] };
     const transaction = this.#client.atomic().check(lastKey, this.#last?.version ?? null)
       .set(lastKey, last).set(`cron/${this.#name}/patterns`, state);
     // A time that matches two patterns runs once.
-    if (dueAt === undefined || this.#others.some((other) => hasEnqueued(other, dueAt))) return transaction;
-    return transaction.enqueue(this.#name, { dueAt });
+    if (run === undefined || this.#others.some((other) => hasEnqueued(other, run.dueAt))) return transaction;
+    return transaction.enqueue(this.#name, { dueAt: run.dueAt }, run.options);
   }
+}
+
+/** Returns a pattern's latest punctual run, or "". A run that 0.2.0 enqueued is taken to be punctual. */
+function findPunctual({ punctual, upTo, missed }: PatternProgress): string {
+  return punctual ?? (upTo === missed?.[1] ? "" : upTo);
 }
 
 function hasEnqueued({ timeZone, pattern, since, upTo, missed }: PatternProgress, dueAt: string): boolean {

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { getEventListeners } from "node:events";
 import { Cron } from "croner";
-import { runCron } from "../../../src/recipes/cron.ts";
+import { runCron, type Schedule } from "../../../src/recipes/cron.ts";
 import { runSchedule } from "../../../src/recipes/cron_scheduler.ts";
 import { pause, QuotaExceededError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
@@ -11,7 +11,12 @@ import { VirtualHost, virtualTest } from "../../support/client/virtual_store.ts"
 const HOUR_MS = 3_600_000;
 
 /** Starts a schedule with a run every 10 s. The host's clock starts at the Unix epoch. */
-function startSchedule(host: VirtualHost, graceMs?: number, pattern = "*/10 * * * * *") {
+function startSchedule(
+  host: VirtualHost,
+  graceMs?: number,
+  pattern = "*/10 * * * * *",
+  options?: Partial<Schedule>,
+) {
   const controller = new AbortController();
   const errors: Error[] = [];
   const running = runSchedule(host.client, {
@@ -21,6 +26,7 @@ function startSchedule(host: VirtualHost, graceMs?: number, pattern = "*/10 * * 
     graceMs,
     signal: controller.signal,
     onError: (error: Error) => errors.push(error),
+    ...options,
   }, { now: host.now, sleep: (ms, signal) => pause(host, ms, signal) });
   /** Resolves to the due times of the jobs, in seconds and in the queue's order. */
   const stop = async () => {
@@ -205,26 +211,130 @@ virtualTest("patterns under one name keep their runs, and share a common time", 
   assertEquals(await deploy(...patterns), [30, 10, 5]);
 });
 
-virtualTest("a process of 0.1.0 and a current one enqueue each run once", async (client, host, store) => {
-  const time = (seconds: number) => new Date(seconds * 1_000).toISOString();
-  /** The transaction of 0.1.0, for a process that read the key `last` just before. */
-  const enqueueAsOld = async (seconds: number) => {
-    const last = await client.get("cron/report/last");
-    if (last !== undefined && last.text >= time(seconds)) return;
-    await client.atomic().check("cron/report/last", last?.version ?? null).set(
-      "cron/report/last",
-      time(seconds),
-    )
-      .enqueue("report", { dueAt: time(seconds) }).commit();
-  };
-  await client.put("cron/report/since/UTC */10 * * * * *", time(0));
-  await enqueueAsOld(10);
-  const { stop, errors } = startSchedule(host);
+const [EARLY, LATE] = ["10 * * * * *", "20 * * * * *"];
+const toTime = (seconds: number) => new Date(seconds * 1_000).toISOString();
+
+/** Runs a pattern until the virtual time `seconds`. Resolves to all runs so far, and to the missed ranges. */
+async function runUntil(host: VirtualHost, seconds: number, pattern: string, graceMs?: number) {
+  const { stop, errors } = startSchedule(host, graceMs, pattern);
+  await pause(host, seconds * 1_000 - host.now());
+  const missed = errors.map(({ message }) => message.match(/\S+Z/g)?.map((time) => Date.parse(time) / 1_000));
+  return { runs: await stop(), missed };
+}
+
+for (const graceMs of [undefined, HOUR_MS]) {
+  virtualTest(`a rollback repeats no period, and reports its run (graceMs: ${graceMs})`, async (_, host) => {
+    await runUntil(host, 30, EARLY, graceMs);
+    await runUntil(host, 90, LATE, graceMs);
+    assertEquals(await runUntil(host, 135, EARLY, graceMs), { runs: [10, 80, 130], missed: [[70, 70]] });
+  });
+
+  virtualTest(`a rollback catches up after the last punctual run (graceMs: ${graceMs})`, async (_, host) => {
+    await runUntil(host, 30, EARLY, graceMs);
+    await runUntil(host, 135, LATE, graceMs);
+    assertEquals(await runUntil(host, 136, EARLY, graceMs), { runs: [10, 80, 130], missed: [[70, 70]] });
+  });
+}
+
+virtualTest("a restart that makes two patterns late loses neither's run", async (_, host, store) => {
+  await Promise.all([runUntil(host, 30, EARLY), runUntil(host, 30, LATE)]);
+  await store.pass(51_000);
+  await runUntil(host, 82, LATE);
+  assertEquals(await runUntil(host, 83, EARLY), { runs: [10, 20, 80, 70], missed: [] });
+});
+
+virtualTest("a run that an outage has delayed is not punctual", async (_, host, store) => {
+  await runUntil(host, 30, EARLY);
+  const running = runUntil(host, 115, LATE);
+  await store.pass(45_000);
+  store.intercept = ({ type }) => type === "SubmitRequest" ? errorResponse("forbidden") : undefined;
   await store.pass(25_000);
-  await enqueueAsOld(20); // too late
-  await enqueueAsOld(30); // its clock is ahead
-  await store.pass(20_000);
-  assertEquals([await stop(), errors], [[10, 20, 30, 40], []]);
+  store.intercept = undefined;
+  await running;
+  assertEquals((await runUntil(host, 116, EARLY)).runs, [10, 80, 70]);
+});
+
+virtualTest("a pattern that is slow to reconnect after a restart loses nothing", async (_, host, store) => {
+  const frequent = "*/15 * * * * *";
+  await Promise.all([runUntil(host, 20, EARLY), runUntil(host, 20, frequent)]);
+  await store.pass(60_000);
+  const slow = new VirtualHost(store);
+  slow.partitioned = true;
+  const running = runUntil(slow, 120, EARLY);
+  await runUntil(host, 95, frequent);
+  slow.partitioned = false;
+  assertEquals((await running).runs, [10, 15, 75, 90, 70]);
+});
+
+for (const [when, fromMs] of [["before it has reached the cluster", 0], ["while it runs", 1_000]] as const) {
+  virtualTest(`a process that is cut off ${when} loses no run to another pattern`, async (_, host, store) => {
+    const slow = new VirtualHost(store);
+    const running = runUntil(slow, 50, EARLY);
+    if (fromMs > 0) await store.pass(fromMs);
+    slow.partitioned = true;
+    await runUntil(host, 25, LATE);
+    slow.partitioned = false;
+    assertEquals((await running).runs, [20, 10]);
+  });
+}
+
+virtualTest(
+  "a process finishes catching up while another pattern runs punctually",
+  async (_, host, store) => {
+    await runUntil(host, 1, EARLY);
+    await store.pass(198_000);
+    const slow = new VirtualHost(store);
+    slow.requestDelayMs = 300;
+    const [{ runs }] = await Promise.all([runUntil(slow, 220, EARLY, HOUR_MS), runUntil(host, 210, LATE)]);
+    assertEquals(runs.toSorted((a, b) => a - b), [10, 70, 130, 190, 200]);
+  },
+);
+
+virtualTest("no pattern repeats the runs that 0.1.0 has recorded", async (client, host, store) => {
+  for (const pattern of [EARLY, LATE]) await client.put(`cron/report/since/UTC ${pattern}`, toTime(0));
+  await client.put("cron/report/last", toTime(80));
+  await store.pass(135_000);
+  await runUntil(host, 136, EARLY, HOUR_MS);
+  assertEquals(await runUntil(host, 145, LATE, HOUR_MS), { runs: [130, 140], missed: [] });
+});
+
+for (const [outcome, runs] of [["enqueued", []], ["missed", [70]]] as const) {
+  virtualTest(`a rollback understands a run that 0.2.0 has ${outcome}`, async (client, host, store) => {
+    const [since, last] = [toTime(0), toTime(80)];
+    const patterns = [
+      { timeZone: "UTC", pattern: EARLY, since, upTo: toTime(10) },
+      {
+        timeZone: "UTC",
+        pattern: LATE,
+        since,
+        upTo: last,
+        ...outcome === "missed" && { missed: [last, last] },
+      },
+    ];
+    await client.atomic().set(`cron/report/since/UTC ${EARLY}`, since).set("cron/report/last", last)
+      .set("cron/report/patterns", { last, floor: "", patterns }).commit();
+    await store.pass(90_000);
+    assertEquals((await runUntil(host, 91, EARLY)).runs, [...runs]);
+  });
+}
+
+virtualTest("each run's job has the schedule's options", async (client, host, store) => {
+  const deduplication = { id: "run", until: "finished" } as const;
+  const options = { group: "a", priority: 3, backoffScheduleMs: [], deduplication };
+  const { stop, errors } = startSchedule(host, undefined, undefined, options);
+  await store.pass(35_000);
+  assertEquals([await stop(), errors], [[10], []]);
+  const jobs: unknown[] = [];
+  void client.queue("report").listen((_, job) => jobs.push([job.group, job.priority, job.isLastAttempt]));
+  await store.pass(100);
+  assertEquals(jobs, [["a", 3, true]]);
+  await client.close();
+});
+
+virtualTest("runCron rejects an invalid job option at its start", async (client) => {
+  const schedule = { name: "a", pattern: "* * * * *", timeZone: "UTC", signal: AbortSignal.abort() };
+  const { message } = await assertRejects(() => runCron(client, { ...schedule, priority: 0.5 }), Error);
+  assertMatch(message, /^cron a: .*priority.*0\.5/);
 });
 
 virtualTest("runCron refuses a croner before 11.1", async (client) => {
