@@ -31,6 +31,7 @@ const QUOTA = 5;
 const MEMBER_QUOTAS = 6;
 const TOKEN_CHECKSUM = 7;
 const REVOKED_COUNT = 8;
+const AFTER = 10;
 
 /** The time that a leader records in the headers of the first of the entries it appends together. */
 export interface Timestamp {
@@ -40,24 +41,29 @@ export interface Timestamp {
   readonly passedMs: number;
 }
 
-const stampWriter = new ByteWriter(32);
+const numberWriter = new ByteWriter(32);
 /**
- * The arena for encoded timestamps. Almost every batch has a timestamp, and a separate allocation would
- * dominate the cost of encoding it.
+ * The arena for the headers that almost every batch or write has. A separate allocation would dominate the
+ * cost of encoding them.
  */
-const stamps = new ByteArena();
+const arena = new ByteArena();
+
+/** Returns headers with one field, whose value is the varints in `numberWriter`. */
+function takeNumbers(field: number): Uint8Array {
+  const valueBytes = numberWriter.length; // at most 16, so its varint takes one byte
+  const headers = arena.allocate(2 + valueBytes);
+  headers[0] = field;
+  headers[1] = valueBytes;
+  headers.set(numberWriter.view(), 2);
+  return headers;
+}
 
 /** Encodes a timestamp as entry headers. */
 export function encodeTimestamp({ timeMs, passedMs }: Timestamp): Uint8Array {
-  stampWriter.reset();
-  stampWriter.varint(timeMs);
-  stampWriter.varint(passedMs);
-  const valueBytes = stampWriter.length; // at most 16, so its varint takes one byte
-  const headers = stamps.allocate(2 + valueBytes);
-  headers[0] = TIME;
-  headers[1] = valueBytes;
-  headers.set(stampWriter.view(), 2);
-  return headers;
+  numberWriter.reset();
+  numberWriter.varint(timeMs);
+  numberWriter.varint(passedMs);
+  return takeNumbers(TIME);
 }
 
 /** Returns the timestamp in `headers`, if any. Malformed headers deterministically yield `undefined`. */
@@ -165,6 +171,21 @@ export function encodeRevokedCount(count: number): Uint8Array | undefined {
 /** How many revoked credentials the sender of an envelope knows of. */
 export function decodeRevokedCount(headers: Uint8Array | undefined): number {
   return (headers && readField(headers, REVOKED_COUNT, (reader) => reader.varint())) ?? 0;
+}
+
+/**
+ * Encodes the envelope headers of an ordered write. `after` is the sequence number of the write that it must
+ * follow, or 0 for none.
+ */
+export function encodeAfter(after: number): Uint8Array {
+  numberWriter.reset();
+  numberWriter.varint(after);
+  return takeNumbers(AFTER);
+}
+
+/** Returns the sequence number that an ordered write must follow. Undefined if the write is unordered. */
+export function decodeAfter(headers: Uint8Array): number | undefined {
+  return readField(headers, AFTER, (reader) => reader.varint());
 }
 
 /** Concatenates encoded headers. Does not copy if only one argument is defined. */

@@ -36,7 +36,9 @@ export type ErrorResponse = {
     /** The client lacks permission for this operation or these keys. */
     | "forbidden"
     /** The write would grow the store beyond its storage quota. */
-    | "quotaExceeded";
+    | "quotaExceeded"
+    /** The write that this ordered write must follow has not been applied. Resend both, in order. */
+    | "outOfOrder";
   /**
    * `notDone`: the request had no effect and never will. `unknown`: it may have taken effect, or still may.
    */
@@ -64,6 +66,7 @@ export const ERROR_FIELDS: {
     "unauthenticated",
     "forbidden",
     "quotaExceeded",
+    "outOfOrder",
   ),
   outcome: oneOf("notDone", "unknown"),
   retryAfterMs: varint,

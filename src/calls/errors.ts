@@ -505,6 +505,7 @@ const ERROR_CLASSES = {
   leadershipLost: NoLeaderError,
   noLeader: NoLeaderError,
   noSpace: NoSpaceError,
+  outOfOrder: TimeoutError,
   shuttingDown: NoLeaderError,
   unauthenticated: UnauthenticatedError,
 };

@@ -155,7 +155,7 @@ export {
 } from "./queue_controls.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
 export { isTransient, REJECTION_MESSAGES, toRejectedError } from "./rejections.ts";
-export type { QueueClock } from "./session/write_queue.ts";
+export { type QueueClock, WriteQueue } from "./session/write_queue.ts";
 export { type SessionWrite, type WriteSession, WriteWindow } from "./session/write_window.ts";
 export {
   decodeResult,

@@ -66,8 +66,13 @@ export interface StreamedReadOptions extends ReadOptions {
 }
 
 export interface SubmitOptions extends CallOptions {
-  /** Skips the queue of writes that wait for the session's window. For keepalives. */
+  /** Skips the queue of writes that wait for the session's window. For keepalives. Implies `unordered`. */
   readonly urgent?: boolean;
+  /**
+   * Exempts the write from the order of a client's calls: it neither waits for earlier writes nor holds up
+   * later ones. For a write that follows a read, and so has no place in that order.
+   */
+  readonly unordered?: boolean | undefined;
   /**
    * A 16-byte client id for a session of which this is the only write. Any client with the same identity can
    * then retry the write with this id. Retries are deduplicated until the cluster evicts the session.
@@ -162,7 +167,7 @@ export abstract class StoreCalls {
 
   /** Takes a lock or joins its queue. `version` is the contender's fencing token. */
   async acquireLock(request: AcquireLock, options?: CallOptions): Promise<LockResult & { version: number }> {
-    const { result, index } = await this.submit("acquireLock", request, options);
+    const { result, index } = await this.submit("acquireLock", request, { ...options, unordered: true });
     const read = (reader: ByteReader) => {
       const status = ATOMIC_RESULT.read(reader);
       if (status.status !== "done") throw toRejectedError(status);

@@ -62,7 +62,12 @@ import { toEventPlatform } from "./transport/event_platform.ts";
 
 const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
-const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, urgent: "boolean", requestId: "any" };
+const SUBMIT_OPTIONS: OptionSchema = {
+  ...MACHINE_OPTIONS,
+  urgent: "boolean",
+  unordered: "boolean",
+  requestId: "any",
+};
 const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean", onAge: "function" };
 const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverIndex: "any" };
 
@@ -90,7 +95,7 @@ export class RpcClient {
     internal: Pick<CallerOptions, "onWaiting" | "onRetry" | "prefersFirstServer"> = {},
   ) {
     const checked = checkedOptions(options);
-    // Keep the `checked.cluster` object for `clone()`: the handshake stores the cluster's uid in it.
+    // Keep the `checked.cluster` object for a successor: the handshake stores the cluster's uid in it.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);
@@ -173,6 +178,8 @@ export class RpcClient {
   /**
    * Submits a state machine command. Resolves to its result and log index once it is applied.
    *
+   * Writes take effect in call order, except those that are `unordered` or `urgent`, or have a `requestId`.
+   *
    * At most 1,024 writes or 4 to 16 MiB are in flight; the rest are queued. `urgent` skips the queue, for
    * keepalives. It makes sequence numbers depend on timing, so avoid it in a program that may be rerun with
    * the same `clientId`.
@@ -186,6 +193,7 @@ export class RpcClient {
     command: Uint8Array | string,
     options?: StateMachineCallOptions & {
       readonly urgent?: boolean;
+      readonly unordered?: boolean | undefined;
       readonly requestId?: Uint8Array | undefined;
     },
   ): Promise<{ result: Uint8Array; index: number; messages?: readonly Uint8Array[] }> {
@@ -193,7 +201,7 @@ export class RpcClient {
       validateOptions(options, SUBMIT_OPTIONS);
       const write = new Write(
         options?.requestId === undefined ? this.#writer : this.#writer.withClientId(options.requestId),
-        submitTo(checkedMachine(options?.machine), options?.urgent),
+        submitTo(checkedMachine(options?.machine), options?.urgent, options?.unordered),
         this.#caller.limits(options),
         resolve,
         reject,
@@ -395,9 +403,13 @@ export class RpcClient {
     return this.#caller.recentFailures(sinceMs);
   }
 
-  /** Creates a client of the same cluster with the same options, but with its own session and connections. */
-  clone(): RpcClient {
+  /**
+   * Creates a client of the same cluster with the same options, but with its own connections. Its writes
+   * follow those of this client, which must be closed in the same step.
+   */
+  createSuccessor(): RpcClient {
     const clone = new RpcClient({ ...this.#options, clientId: undefined });
+    clone.#writer.takeOver(this.#writer);
     const { leader } = this.#caller;
     if (leader !== undefined) clone.#caller.expectLeaderAt(leader);
     return clone;

@@ -115,8 +115,12 @@ export function isSingleWrite(command: Uint8Array): boolean {
 
 /** Decodes a log entry's payload into views of `data`. @throws PackraftError */
 export function decodeCommand(data: Uint8Array): Command {
-  const { clientId, sequence, acknowledgedUpTo, principal, command } = new LoggedCommand({ index: 0, data });
-  const session = { clientId, sequence, acknowledgedUpTo, ...(principal && { principal }) };
+  const { clientId, sequence, acknowledgedUpTo, after, principal, command } = new LoggedCommand({
+    index: 0,
+    data,
+  });
+  const optional = { ...(after !== undefined && { after }), ...(principal && { principal }) };
+  const session = { clientId, sequence, acknowledgedUpTo, ...optional };
   const reader = new ByteReader(command);
   if (command[0] !== OPCODE_MARKER) {
     const put = { kind: "put", ...session, key: KEY.read(reader), value: VALUE.read(reader) } as const;

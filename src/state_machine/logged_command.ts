@@ -4,7 +4,8 @@
  *
  * ```
  *   0  16  client id
- *  16      varint sequence, varint acknowledgedUpTo
+ *  16      only for an ordered write: varint 0, which is no sequence number; varint sequence minus after
+ *          varint sequence, varint acknowledgedUpTo
  *          text name of the principal, empty if there is none; after a non-empty name, bool isAdmin
  *          the command, to the end
  * ```
@@ -38,18 +39,30 @@ export interface SessionFields {
   readonly sequence: number;
   /** The client has received the responses to all its writes up to this sequence number. */
   readonly acknowledgedUpTo: number;
+  /**
+   * Set for an ordered write: the sequence number of the ordered write that must be applied before it, or 0
+   * for none.
+   */
+  readonly after?: number | undefined;
 }
 
+const ORDERED = 0;
+
 /**
- * Writes the header that precedes a command. `sequenceOffset` is the write's position in a multi-put request.
+ * Writes the header that precedes a command. `sequenceOffset` is the write's position in a multi-put request,
+ * whose puts, if it is ordered, follow each other.
  */
 export function writeSession(
   writer: ByteWriter,
-  { clientId, sequence, acknowledgedUpTo }: SessionFields,
+  { clientId, sequence, acknowledgedUpTo, after }: SessionFields,
   principal?: Principal,
   sequenceOffset = 0,
 ): void {
   writer.raw(clientId);
+  if (after !== undefined) {
+    writer.varint(ORDERED);
+    writer.varint(sequenceOffset === 0 ? sequence - after : 1);
+  }
   writer.varint(sequence + sequenceOffset);
   writer.varint(acknowledgedUpTo);
   writer.text(ownerName(principal), MAX_IDENTITY_NAME_BYTES);
@@ -62,6 +75,7 @@ export class LoggedCommand implements SessionFields {
   readonly clientId: Uint8Array;
   readonly sequence: number;
   readonly acknowledgedUpTo: number;
+  readonly after: number | undefined;
   readonly principal: Principal | undefined;
   /** The state machine's payload. */
   readonly command: Uint8Array;
@@ -86,7 +100,10 @@ export class LoggedCommand implements SessionFields {
   ) {
     const reader = new ByteReader(data, start + CLIENT_ID_BYTES, end);
     this.index = index;
-    this.sequence = reader.varint();
+    const first = reader.varint();
+    const distance = first === ORDERED ? reader.varint() : undefined;
+    this.sequence = distance === undefined ? first : reader.varint();
+    this.after = distance === undefined ? undefined : this.sequence - distance;
     this.acknowledgedUpTo = reader.varint();
     this.principal = readPrincipal(reader, previous?.principal);
     this.command = data.subarray(reader.offset, end);
@@ -106,6 +123,7 @@ export class LoggedCommand implements SessionFields {
       mixNumber(mixNumber(logDigest, this.digest), this.sequence),
       this.acknowledgedUpTo,
     );
+    if (this.after !== undefined) digest = mixNumber(digest, this.after);
     for (let at = 0; at < CLIENT_ID_BYTES; at += 4) digest = mixNumber(digest, readU32(this.clientId, at));
     const { principal } = this;
     return principal === undefined

@@ -24,6 +24,10 @@
  * reapplied and returns `stale`, as does a write from an unknown client that has already acknowledged a
  * response.
  *
+ * A session also keeps its **ordered** writes in order. Such a write names its predecessor (`after`), and is
+ * applied only once that one or a later one has been. From then on, no ordered write with a lower sequence
+ * number is applied, so a write that its client has given up takes effect in its place or never.
+ *
  * Known limitation: a write sent before the client's first response can be redelivered after the session is
  * evicted. It is then reapplied and creates a new session, in which retries of the client's later writes are
  * reapplied too.
@@ -55,8 +59,10 @@ export type WriteResult =
   | AppliedWrite
   /** Not applied: the client already used this sequence number for a different write, applied at `index`. */
   | { readonly kind: "conflict"; readonly index: number }
-  /** Not applied now: the result for this sequence number has been evicted. */
-  | { readonly kind: "stale" };
+  /** Not applied now: its result has been evicted, or a later ordered write has taken effect without it. */
+  | { readonly kind: "stale" }
+  /** Not applied: the write is ordered, and its predecessor has not been applied yet. */
+  | { readonly kind: "early" };
 
 /**
  * A write applied at `index`. `digest` is the command's int32 hash, which distinguishes retries from other
@@ -85,6 +91,8 @@ export interface Session {
   readonly owner: string;
   /** Results up to and including this sequence number have been evicted. */
   evictedUpTo: number;
+  /** The sequence number of the last ordered write that was applied, or 0. */
+  orderedUpTo: number;
   readonly results: ResultCache<CachedResult>;
   /** Memory charged for the results. */
   bytes: number;
@@ -224,11 +232,11 @@ export class Sessions {
     this.#bytes = 0;
   }
 
-  /** Runs `execute` and caches its result, unless the write is or may be a duplicate. */
+  /** Runs `execute` and caches its result, unless the write is out of order or may be a duplicate. */
   once<Write extends SessionWrite>(write: Write, execute: (write: Write) => AppliedWrite): WriteResult {
     const owner = ownerName(write.principal);
     const client = this.#tables.get(owner)?.touch(write.clientId) ?? this.#newClient(owner, write);
-    if (client === undefined) return { kind: "stale" };
+    if (client === undefined) return { kind: write.acknowledgedUpTo > 0 ? "stale" : "early" };
 
     const { session, table } = client;
     const known = session.results.get(write.sequence);
@@ -237,6 +245,10 @@ export class Sessions {
       return resultOfRetry(known, write);
     }
     if (write.sequence <= session.evictedUpTo) return { kind: "stale" };
+    if (write.after !== undefined) {
+      if (write.sequence <= session.orderedUpTo) return { kind: "stale" };
+      if (write.after > session.orderedUpTo) return { kind: "early" };
+    }
     const result = execute(write);
     // A paused command has no result to cache yet. The caller repeats this call once the command has
     // finished.
@@ -244,6 +256,7 @@ export class Sessions {
     const bytesBefore = table.bytes;
     const mutable = this.#mutableSession(client);
     const cached = toCachedResult(result);
+    if (write.after !== undefined) mutable.orderedUpTo = write.sequence;
     mutable.results.add(write.sequence, cached);
     mutable.bytes += cachedResultBytes(cached);
     this.#count(table, cachedResultBytes(cached));
@@ -254,9 +267,11 @@ export class Sessions {
 
   /** Returns the client's session for modification, copying it first if a snapshot may reference it. */
   #mutableSession(client: Client): Session {
-    const { owner, evictedUpTo, results, bytes, epoch } = client.session;
-    if (epoch === this.#epoch) return client.session;
-    return client.session = { owner, evictedUpTo, results: results.copy(), bytes, epoch: this.#epoch };
+    const { session } = client;
+    if (session.epoch === this.#epoch) return session;
+    const { owner, evictedUpTo, orderedUpTo, bytes } = session;
+    const results = session.results.copy();
+    return client.session = { owner, evictedUpTo, orderedUpTo, results, bytes, epoch: this.#epoch };
   }
 
   #count(table: SessionTable, bytes: number): void {
@@ -323,13 +338,14 @@ export class Sessions {
 
   /**
    * Creates a session for an unknown client. Returns undefined if the client has already acknowledged
-   * responses, because its session must then have been evicted.
+   * responses, because its session must then have been evicted, or if the write must follow another.
    */
-  #newClient(owner: string, { clientId, acknowledgedUpTo }: SessionFields): Client | undefined {
-    if (acknowledgedUpTo > 0) return undefined;
+  #newClient(owner: string, { clientId, acknowledgedUpTo, after = 0 }: SessionFields): Client | undefined {
+    if (acknowledgedUpTo > 0 || after > 0) return undefined;
     const session: Session = {
       owner,
       evictedUpTo: 0,
+      orderedUpTo: 0,
       results: new ResultCache(),
       bytes: 0,
       epoch: this.#epoch,
@@ -372,5 +388,7 @@ export function mixResult(logDigest: number, result: WriteResult): number {
       return mixNumber(logDigest, 3);
     case "conflict":
       return mixNumber(logDigest, 11);
+    case "early":
+      return mixNumber(logDigest, 7);
   }
 }

@@ -12,7 +12,9 @@
  * session pages: grouped by owner, each group least recently used first
  *   0   4  number of sessions in this page, at least 1
  *   4      each: 16 bytes client id, text owner, varint evictedUpTo, varint result count, then per result,
- *          in sequence order: varint sequence, varint index, 4 bytes command digest, bytes result
+ *          in sequence order: varint sequence, varint index, 4 bytes command digest, bytes result;
+ *          if the session has applied an ordered write, the count includes a first item that is no result:
+ *          varint 0, varint orderedUpTo
  *
  * state machine pages
  * ```
@@ -150,11 +152,17 @@ export function readSessions(page: Uint8Array, sessions: Sessions): number {
   return count;
 }
 
-function writeSession(writer: ByteWriter, name: string, { owner, evictedUpTo, results }: Session): void {
+function writeSession(writer: ByteWriter, name: string, session: Session): void {
+  const { owner, evictedUpTo, orderedUpTo, results } = session;
   writeByteString(writer, name);
   writer.text(owner, MAX_IDENTITY_NAME_BYTES);
   writer.varint(evictedUpTo);
-  writer.varint(results.size);
+  // Below the feature level of ordered writes no session has this item, so older builds can read the page.
+  writer.varint(results.size + (orderedUpTo > 0 ? 1 : 0));
+  if (orderedUpTo > 0) {
+    writer.varint(0);
+    writer.varint(orderedUpTo);
+  }
   results.forEach((sequence, { index, digest, result }) => {
     writer.varint(sequence);
     writer.varint(index);
@@ -169,15 +177,20 @@ function readSession(reader: ByteReader): Session {
   const evictedUpTo = reader.varint();
   const results = new ResultCache<CachedResult>();
   const count = reader.varint();
+  let orderedUpTo = 0;
   let bytes = 0;
   for (let i = 0; i < count; i++) {
     const sequence = reader.varint();
+    if (sequence === 0) {
+      orderedUpTo = reader.varint();
+      continue;
+    }
     const result = readResult(reader);
     if (results.get(sequence) !== undefined) throw malformed("duplicate sequence number in a session");
     results.add(sequence, result);
     bytes += cachedResultBytes(result);
   }
-  return { owner, evictedUpTo, results, bytes, epoch: 0 };
+  return { owner, evictedUpTo, orderedUpTo, results, bytes, epoch: 0 };
 }
 
 function readResult(reader: ByteReader): CachedResult {

@@ -57,7 +57,11 @@ export class FakeCluster implements EventPlatform {
   /** If set, a response arrives byte by byte over this time. */
   transferMs = 0;
   /** Overrides a node's default response unless it returns undefined. */
-  override?: (node: number, request: ClientRequest) => ClientResponse | "silence" | "close" | undefined;
+  override?: (
+    node: number,
+    request: ClientRequest,
+    headers?: Uint8Array,
+  ) => ClientResponse | "silence" | "close" | undefined;
   #lossCount = 0;
 
   constructor(
@@ -102,7 +106,8 @@ export class FakeCluster implements EventPlatform {
         if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
         this.requests.push({ node, type: packet.message.type });
         if (this.frozen.includes(node) || lossCount < this.#lossCount) continue;
-        const message = this.override?.(node, packet.message) ?? this.#defaultResponse(node, packet.message);
+        const message = this.override?.(node, packet.message, packet.envelope.headers) ??
+          this.#defaultResponse(node, packet.message);
         if (message === "silence") continue;
         if (message === "close") return this.#queue.after(this.responseDelayMs, () => events?.onRead(null));
         const frame = encodePacket({ family: "response", envelope: packet.envelope, message });

@@ -484,13 +484,14 @@ netTest(
 netTest(
   "a write that may have been applied before its session was evicted is not resubmitted",
   async (serve) => {
-    const replies = ["close", EVICTED, PUT_DONE] as const;
+    const replies = ["close", EVICTED, EVICTED, PUT_DONE] as const;
     const server = serve((_, self) => replies[self.requests.length - 1] ?? "silence");
     using client = createClient([server]);
     await assertRejects(() => client.put("k", "v"), SessionLostError);
     await client.put("k", "v");
-    const [first, again, next] = extractSessions(server.requests);
+    const [first, again, probe, next] = extractSessions(server.requests);
     assertEquals(again, first);
+    assertEquals([probe?.clientId, probe?.sequence], [first?.clientId, 2], "the session may still exist");
     assert(next?.clientId !== first?.clientId);
     assertEquals([next?.sequence, next?.acknowledgedUpTo], [1, 0]);
   },

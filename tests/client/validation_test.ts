@@ -38,7 +38,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     status: [],
     snapshot: [],
     console: [""],
-    clone: null,
+    createSuccessor: null,
     holdWrites: null,
     describeWait: null,
     recentFailures: null,

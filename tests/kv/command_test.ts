@@ -11,11 +11,14 @@ const NO_VALUE = new Uint8Array();
 const COMMANDS: fc.Arbitrary<Command> = fc.record({
   kind: fc.constantFrom("put" as const, "delete" as const),
   clientId: fc.uint8Array({ minLength: 16, maxLength: 16 }),
-  sequence: fc.maxSafeNat(),
+  sequence: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
   acknowledgedUpTo: fc.maxSafeNat(),
   key: fc.uint8Array({ minLength: 1, maxLength: 300 }),
   value: fc.uint8Array({ maxLength: 300 }),
 }).map((command) => command.kind === "put" ? command : { ...command, value: NO_VALUE });
+
+/** The session fields of an unordered write with sequence number 1. */
+const SESSION = [...new Uint8Array(16), 1, 0, 0];
 
 const context = { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 };
 
@@ -41,9 +44,8 @@ Deno.test("the store applies exactly the commands that decodeCommand() accepts",
     const data = encodeCommand(command);
     const changed = data.slice(0, cut ?? data.length);
     changed[16 + at % 40] = byte;
-    const session = new Uint8Array(19);
     const machine = new KeyValueMachine();
-    if (isCommand(Uint8Array.of(...session, ...changed))) return void machine.apply(changed, context);
+    if (isCommand(Uint8Array.of(...SESSION, ...changed))) return void machine.apply(changed, context);
     assertThrows(() => machine.apply(changed, context), UndecodableEntryError);
     assertEquals(machine.itemCount, 0);
   }));
@@ -66,7 +68,7 @@ Deno.test("a command with an oversized key or value is invalid", () => {
     if (isValid) assertEquals([...apply()], []);
     else assertThrows(apply, UndecodableEntryError);
     assertEquals(
-      isCommand(Uint8Array.of(...new Uint8Array(19), ...command.subarray(0, 2_100))),
+      isCommand(Uint8Array.of(...SESSION, ...command.subarray(0, 2_100))),
       isValid && value === 0,
     );
   }

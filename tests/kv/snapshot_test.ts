@@ -50,15 +50,17 @@ function stateOf(store: Store): unknown {
 
 const COMMAND = fc.record({
   client: fc.integer({ min: 1, max: 6 }),
-  sequence: fc.integer({ min: 0, max: 8 }),
+  sequence: fc.integer({ min: 1, max: 8 }),
+  after: fc.option(fc.integer({ min: 0, max: 7 }), { nil: undefined, freq: 2 }),
   acknowledgedUpTo: fc.integer({ min: 0, max: 6 }),
   key: fc.constantFrom("a", "b", "c", "é", "\u0000"),
   value: fc.option(fc.string({ maxLength: 5 })),
-}).map(({ client, sequence, acknowledgedUpTo, key, value }) =>
-  value === null
+}).map(({ client, sequence, after, acknowledgedUpTo, key, value }) => ({
+  ...value === null
     ? remove(client, sequence, key, acknowledgedUpTo)
-    : put(client, sequence, key, value, acknowledgedUpTo)
-);
+    : put(client, sequence, key, value, acknowledgedUpTo),
+  after: after && after % sequence,
+}));
 
 Deno.test("a restored store equals the original at snapshot time and then evolves identically", () => {
   fc.assert(fc.property(

@@ -240,7 +240,11 @@ Deno.test("docs/reference/protocol.md lists a command's fields in order", () => 
       if (typeof value === "number") writer.varint(value);
       else if (value instanceof Uint8Array) writer.raw(value);
       else if (name === "identity") writer.text(logged.principal?.name ?? "", 64);
-      else if (name === "isAdmin") {
+      else if (name === "order") {
+        if (logged.after !== undefined) {
+          [0, logged.sequence - logged.after].forEach((part) => writer.varint(part));
+        }
+      } else if (name === "isAdmin") {
         if (logged.principal !== undefined) writer.u8(Number(logged.principal.isAdmin));
       } else throw new Error(`a command has no ${name}`);
     }

@@ -22,11 +22,21 @@ class Fixture {
     this.#result = result;
   }
 
-  write(client: number, sequence: number, acknowledgedUpTo = 0, what = { digest: 5 }): WriteResult {
+  write(
+    client: number,
+    sequence: number,
+    acknowledgedUpTo = 0,
+    what: { digest: number; after?: number } = { digest: 5 },
+  ): WriteResult {
     const write = { clientId: clientId(client), sequence, acknowledgedUpTo, ...what } as const;
     return this.sessions.once(write, () => {
       return { kind: "done", index: ++this.runs, digest: write.digest | 0, result: this.#result };
     });
+  }
+
+  /** Makes an ordered write of client 1, and returns the kind of its result. */
+  ordered(sequence: number, after: number): string {
+    return this.write(1, sequence, 0, { digest: 5, after }).kind;
   }
 }
 
@@ -54,7 +64,58 @@ Deno.test("once() tracks sequence numbers per client", () => {
   assertEquals(summarize(fixture.write(2, 1)), { kind: "done", index: 2 });
 });
 
-Deno.test("once() accepts a client's writes in any order", () => {
+Deno.test("once() applies an ordered write only after its predecessor", () => {
+  const fixture = new Fixture({});
+  assertEquals([fixture.ordered(2, 1), fixture.sessions.clientCount], ["early", 0]);
+  assertEquals([fixture.ordered(1, 0), fixture.ordered(3, 2)], ["done", "early"]);
+  assertEquals([fixture.ordered(2, 1), fixture.ordered(3, 2), fixture.ordered(2, 1)], [
+    "done",
+    "done",
+    "done",
+  ]);
+  assertEquals(fixture.runs, 3);
+});
+
+Deno.test("once() never applies an ordered write that a later one has skipped, unlike an unordered one", () => {
+  const fixture = new Fixture({});
+  assertEquals([fixture.ordered(1, 0), fixture.ordered(4, 1), fixture.ordered(3, 1)], [
+    "done",
+    "done",
+    "stale",
+  ]);
+  assertEquals(fixture.write(1, 2).kind, "done");
+});
+
+Deno.test("once() does not count a predecessor that was applied as unordered, below the feature level", () => {
+  const fixture = new Fixture({});
+  fixture.write(1, 2);
+  // Otherwise write 1, which is still being retried, would fail.
+  assertEquals([fixture.ordered(3, 2), fixture.ordered(1, 0), fixture.ordered(3, 1)], [
+    "early",
+    "done",
+    "done",
+  ]);
+});
+
+Deno.test("a snapshot holds the order of a session as of its start", () => {
+  const fixture = new Fixture({});
+  fixture.ordered(2, 0);
+  const snapshot = fixture.sessions.snapshot();
+  fixture.ordered(3, 2);
+  assertEquals(fixture.ordered(4, 3), "done");
+  const restored = new Fixture({});
+  for (const page of sessionPages(snapshot)) readSessions(page, restored.sessions);
+  const attempts = [[1, 0], [2, 0], [4, 3], [3, 2]] as const;
+  assertEquals(attempts.map(([sequence, after]) => restored.ordered(sequence, after)), [
+    "stale",
+    "done",
+    "early",
+    "done",
+  ]);
+  assertEquals(restored.runs, 1);
+});
+
+Deno.test("once() accepts a client's unordered writes in any order", () => {
   const fixture = new Fixture();
   assertEquals([fixture.write(1, 3), fixture.write(1, 1), fixture.write(1, 2)].map((result) => result.kind), [
     "done",

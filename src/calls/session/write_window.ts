@@ -62,6 +62,18 @@ export class WriteWindow {
     this.#maxSpan = maxSpan;
   }
 
+  /**
+   * Returns a window that continues this session with the next sequence number. The caller must make sure
+   * that no write of this window is ever sent again.
+   */
+  createSuccessor(): WriteWindow {
+    const successor = new WriteWindow(this.#clientId, this.#clock, this.#maxSpan);
+    successor.#nextSequence = this.#nextSequence;
+    successor.#finishedUpTo = this.#nextSequence - 1;
+    successor.#isKnownToCluster = this.#isKnownToCluster;
+    return successor;
+  }
+
   /** Starts a write as soon as the window has capacity: urgent writes first, otherwise in call order. */
   add(write: SessionWrite): void {
     if (this.#queue.isEmpty && this.#hasCapacityFor(write)) return write.start(this.#reserve(write));

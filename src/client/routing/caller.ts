@@ -16,6 +16,7 @@ import { isPage, type PageQueue } from "../transport/page_queue.ts";
 import type { Route, ServerAddress } from "../transport/platform.ts";
 import { type Call, type CallHandler, RetryingCall, type RoutingState } from "./retrying_call.ts";
 import { PutBatch } from "../session/put_batch.ts";
+import type { Place } from "../session/write_order.ts";
 import { ServerProbe } from "./server_probe.ts";
 import { ServerOrder } from "./server_order.ts";
 import { Servers, type ServersOptions } from "./servers.ts";
@@ -158,8 +159,10 @@ export class Caller {
   #send(request: ClientRequest, limits: CallLimits, handler: CallHandler): void {
     const onDone = (server: ServerAddress, outcome: Outcome) =>
       this.#afterFirstAttempt(request, limits, handler, server, outcome);
-    if (this.#sendToLeader(request, limits, onDone)) return;
-    this.#startRetrying({ request, limits, handler });
+    const { place } = handler;
+    const leader = this.#sendToLeader(request, limits, place, onDone);
+    if (leader === undefined) this.#startRetrying({ request, limits, handler });
+    else place?.onSent(leader);
   }
 
   readonly #flushBatch = (): void => {
@@ -170,32 +173,39 @@ export class Caller {
     const onDone = (server: ServerAddress, batchOutcome: Outcome) =>
       batch.forEach((put, handler, index) => {
         const outcome = batch.outcomeAt(index, batchOutcome);
-        if (outcome === undefined) this.#send(put, limits, handler);
-        else this.#afterFirstAttempt(put, limits, handler, server, outcome);
+        if (outcome !== undefined) return this.#afterFirstAttempt(put, limits, handler, server, outcome);
+        if (handler.place !== undefined) handler.place.server = undefined;
+        this.#send(put, limits, handler);
       });
-    if (batch.size > 1 && this.#sendToLeader(batch.request, limits, onDone)) return;
-    batch.forEach((put, handler) => this.#send(put, limits, handler));
+    const leader = batch.size > 1
+      ? this.#sendToLeader(batch.request, limits, batch.firstHandler.place, onDone)
+      : undefined;
+    if (leader === undefined) batch.forEach((put, handler) => this.#send(put, limits, handler));
+    else batch.forEach((_put, { place }) => place?.onSent(leader));
   };
 
   /**
-   * Makes one attempt at the known leader, without creating any retry state. Returns false if nothing was
-   * sent; the caller must then send the request another way, ultimately through a `RetryingCall`.
+   * Makes one attempt at the known leader, without creating any retry state, and returns that leader.
+   * Returns undefined if nothing was sent; the caller must then send the request another way, ultimately
+   * through a `RetryingCall`.
    */
   #sendToLeader(
     request: ClientRequest,
     limits: CallLimits,
+    place: Place | undefined,
     onDone: (leader: ServerAddress, outcome: Outcome) => void,
-  ): boolean {
+  ): ServerAddress | undefined {
     const { servers, forwarding, search: { leader } } = this.#shared;
     forwarding.probe(leader);
-    if (leader === undefined || !needsLeader(request) || this.#options.oneShot) return false;
+    if (leader === undefined || !needsLeader(request) || this.#options.oneShot) return undefined;
+    if (place !== undefined && (place.isSessionLost || !place.canFollowTo(leader))) return undefined;
     const remainingMs = limits.deadlineMs - servers.cachedNowMs;
-    if (remainingMs <= 0 || servers.isClosed || limits.signal?.aborted === true) return false;
+    if (remainingMs <= 0 || servers.isClosed || limits.signal?.aborted === true) return undefined;
     try {
-      servers.attempt(leader, request, limits, (outcome) => onDone(leader, outcome));
-      return true;
+      servers.attempt(leader, request, limits, (outcome) => onDone(leader, outcome), place?.headers);
+      return leader;
     } catch {
-      return false; // the request cannot be encoded; the slow path will report that
+      return undefined; // the request cannot be encoded; the slow path will report that
     }
   }
 
@@ -250,6 +260,7 @@ export class Caller {
 
 function endingWait(handler: CallHandler, endWait: (isProgress: boolean) => void): CallHandler {
   return {
+    place: handler.place,
     onResponse(responses) {
       // Status and ping responses do not count as progress. A node sends them even without a leader, so the
       // REPL's background polling would hide that other calls are stuck.

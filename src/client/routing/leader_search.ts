@@ -58,7 +58,9 @@ export class LeaderSearch<Request extends LeaderRequest = LeaderRequest> {
    */
   pause(request: Request, pauseMs: number, maxMs: number, resume: () => void): void {
     if (this.#leader === undefined) this.#searcher ??= request;
-    if (!this.isInProgress || this.#searcher === request) return this.sleep(Math.min(pauseMs, maxMs), resume);
+    if (!this.isInProgress || this.#searcher === request) {
+      return void this.sleep(Math.min(pauseMs, maxMs), resume);
+    }
     const wake = this.#sleepers.add(maxMs, () => {
       this.#waiting.delete(request);
       resume();
@@ -79,9 +81,9 @@ export class LeaderSearch<Request extends LeaderRequest = LeaderRequest> {
     this.#waiterListener = listener;
   }
 
-  /** Calls `resume` after `ms`, or earlier if the search ends. */
-  sleep(ms: number, resume: () => void): void {
-    this.#sleepers.add(ms, resume);
+  /** Calls `resume` after `ms`, or earlier if the search ends or the returned function is called. */
+  sleep(ms: number, resume: () => void): () => void {
+    return this.#sleepers.add(ms, resume);
   }
 
   /** Called when a request completes. If it was searching, another request takes over. */

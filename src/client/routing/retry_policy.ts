@@ -72,6 +72,12 @@ export function isNotLeader(attempt: Attempt): boolean {
     response.code === "shuttingDown" || response.code === "clusterMismatch";
 }
 
+/** Whether a leader has committed the write, but not applied it because its predecessor was missing. */
+export function isOutOfOrder(attempt: Attempt): boolean {
+  return attempt.kind === "responded" && attempt.response.type === "ErrorResponse" &&
+    attempt.response.code === "outOfOrder";
+}
+
 /**
  * The most redirects that a request follows without pausing. Beyond that, it ignores the redirect and moves
  * on to the next configured server.
@@ -202,6 +208,9 @@ export class RetryPolicy {
         const next = stays ? server : this.#listedAfter(server);
         return { ...this.#pause(next), pauseMs: response.retryAfterMs * (1 + this.#random() / 2) };
       }
+      case "outOfOrder":
+        // No backoff is needed: the call waits for its predecessor before it makes the attempt.
+        return { kind: "try", server };
       case "clusterMismatch":
         return this.#afterClusterMismatch(server, response.message);
       case "noLeader":

@@ -8,17 +8,31 @@ import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
 import { getReadMode, isFinal, isWrite, needsLeader, toAttempt } from "./response_types.ts";
 import { type CallLimits, callStartMs } from "./call_limits.ts";
 import type { Outcome } from "../transport/connection.ts";
-import { type Attempt, isNotLeader, isSlow, isUnresponsive, type RetryPolicy } from "./retry_policy.ts";
-import { clientClosed, OutcomeUnknownError, RequestError, TimeoutError } from "../../calls/mod.ts";
+import {
+  type Attempt,
+  isNotLeader,
+  isOutOfOrder,
+  isSlow,
+  isUnresponsive,
+  type RetryPolicy,
+} from "./retry_policy.ts";
+import {
+  clientClosed,
+  OutcomeUnknownError,
+  RequestError,
+  SessionLostError,
+  TimeoutError,
+} from "../../calls/mod.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import type { Forwarding } from "./forwarding.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "../transport/page_queue.ts";
-import { formatServerAddress, type Route, type ServerAddress } from "../transport/platform.ts";
+import { formatServerAddress, isSameServer, type Route, type ServerAddress } from "../transport/platform.ts";
 import type { ServerOrder } from "./server_order.ts";
 import type { Servers } from "./servers.ts";
 import { type AttemptErrors, SIGNIFICANT_WAIT_MS } from "./attempt_errors.ts";
 import type { PendingReads } from "./pending_reads.ts";
+import type { Place } from "../session/write_order.ts";
 
 /**
  * No retry starts with less time left than this. The deadline would interrupt it, turning a write's definite
@@ -28,6 +42,8 @@ const MIN_ATTEMPT_MS = 50;
 
 /** Receives the result of a call. Exactly one of the methods is called, once. */
 export interface CallHandler {
+  /** Set for an ordered write. */
+  readonly place?: Place | undefined;
   /** Receives all pages of one node's response. */
   onResponse(responses: readonly ClientResponse[]): void;
   onError(error: unknown): void;
@@ -125,8 +141,15 @@ export class RetryingCall {
     // Handle the outcome later, so that a retry does not call into the connection from inside its own
     // callback.
     const onDone = (outcome: Outcome) => platform.soon(() => this.resume(server, outcome));
-    const { request, limits, pages } = this.#call;
+    const { request, limits, pages, handler: { place } } = this.#call;
     const remainingMs = this.#remainingMs();
+    if (place?.isSessionLost) {
+      const { mayHaveTakenEffect } = this.#policy;
+      throw new SessionLostError("outcome unknown: the cluster has evicted this session", mayHaveTakenEffect);
+    }
+    if (place !== undefined && this.#mustWait(place, server)) {
+      return this.#awaitPredecessor(place, remainingMs);
+    }
     this.#attemptStartMs = servers.cachedNowMs;
     if (request.type === "SnapshotRequest") {
       return servers.attemptSnapshot(server, remainingMs, limits.signal, onDone);
@@ -137,11 +160,34 @@ export class RetryingCall {
       pages.onFirstPage = (response) =>
         this.#updateRouting(server, { kind: "responded", response }, this.#isForLeader);
     }
-    servers.attempt(server, request, limits, onDone, pages, this.#timeoutCount);
+    servers.attempt(server, request, limits, onDone, place?.headers, pages, this.#timeoutCount);
+    place?.onSent(server);
+  }
+
+  /**
+   * Whether an attempt of an ordered write at `server` would probably arrive ahead of its predecessor. While
+   * the leader is unknown no write waits, because the search needs the write that has the most time left.
+   */
+  #mustWait(place: Place, server: ServerAddress): boolean {
+    const { search, servers } = this.#shared;
+    if (place.previous === undefined || !isSameServer(server, search.leader)) return false;
+    // One-shot connections race with each other, so pipelined retries could be out of order again and again.
+    return !place.canFollowTo(server) || (servers.isOneShot && place.wasSent);
+  }
+
+  /** Starts over when the write's predecessor is sent or has finished. */
+  #awaitPredecessor(place: Place, remainingMs: number): void {
+    const { search, order } = this.#shared;
+    place.wake = search.sleep(remainingMs, () => {
+      place.wake = undefined;
+      const server = search.leader ?? place.previous?.server;
+      this.start(server ?? order.serversFor(this.#call.request, undefined)[0] as ServerAddress);
+    });
   }
 
   #decide(server: ServerAddress, outcome: Outcome): void {
     const { request, pages, handler } = this.#call;
+    if (handler.place !== undefined) handler.place.server = undefined;
     const attempt = this.#shared.forwarding.review(server, toAttempt(request, outcome));
     if (pages?.hasStarted === true && !isFinal(request, outcome)) {
       // A partly delivered response cannot be retried. If the server fell silent, record that, so that a
@@ -158,7 +204,8 @@ export class RetryingCall {
     const mayLead = attempt.kind === "noResponse" ? attempt.isLate === true : !isNotLeader(attempt);
     if (this.#isForLeader && mayLead) this.#possibleLeaders.push(server);
     this.#recordError(server, attempt);
-    this.#updateRouting(server, attempt, this.#isForLeader && decision.kind === "done");
+    const isServed = decision.kind === "done" || isOutOfOrder(attempt);
+    this.#updateRouting(server, attempt, this.#isForLeader && isServed);
     if (decision.kind === "try" || decision.kind === "pause") {
       this.#shared.onRetry?.(decision.kind === "try" && decision.leader !== undefined);
     }

@@ -55,6 +55,11 @@ export class Servers {
     this.#trusted = new Set(options.servers.map(formatServerAddress));
   }
 
+  /** Whether every request has its own connection, so that requests may arrive in any order. */
+  get isOneShot(): boolean {
+    return this.#options.oneShot;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }
@@ -92,6 +97,7 @@ export class Servers {
    * Sends a request once and calls `onDone` once. All pages but the last go to `pages`. Throws a
    * `PackraftError` if the request cannot be encoded.
    *
+   * @param headers for the request's envelope
    * @param timeoutCount how many of the call's earlier attempts timed out
    */
   attempt(
@@ -99,6 +105,7 @@ export class Servers {
     request: ClientRequest,
     deadline: Deadline,
     onDone: (outcome: Outcome) => void,
+    headers?: Uint8Array,
     pages?: PageQueue,
     timeoutCount = 0,
   ): void {
@@ -116,7 +123,7 @@ export class Servers {
     const connection = oneShot ? this.#openOneShot(server) : this.#connectionTo(server);
     try {
       const settle = oneShot ? this.#releasingFirst(connection, onDone, pages) : onDone;
-      const id = connection.send(request, limits, settle, onPage);
+      const id = connection.send(request, limits, settle, onPage, headers);
       if (pages !== undefined) {
         pages.cancel = () => isSubscription ? connection.unsubscribe(id) : connection.close();
         pages.setPaused = (isPaused) => connection.setPaused(isPaused);

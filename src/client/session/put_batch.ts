@@ -35,6 +35,10 @@ export class PutBatch<Handler> {
     return this.#puts.length;
   }
 
+  get firstHandler(): Handler {
+    return this.#handlers[0] as Handler;
+  }
+
   get request(): PutManyRequest {
     const { clientId, sequence, acknowledgedUpTo } = this.#first;
     return { type: "PutManyRequest", clientId, sequence, acknowledgedUpTo, entries: this.#puts };

@@ -25,19 +25,24 @@ import {
   SessionLostError,
   type SessionWrite,
   type SubmitResult,
+  WriteQueue,
   type WriteSession,
   WriteWindow,
 } from "../../calls/mod.ts";
+import { onAbort } from "../abort_listeners.ts";
 import type { CallLimits } from "../routing/call_limits.ts";
 import type { Caller } from "../routing/caller.ts";
 import { expectResponse } from "../routing/response_types.ts";
 import type { CallHandler } from "../routing/retrying_call.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
+import { Place, WriteOrder } from "./write_order.ts";
 
 /** Builds the request and parses the response for one kind of write. `subject` is the key or command. */
 export interface WriteKind<Result> {
-  /** Whether writes of this kind overtake the client's queued writes. */
+  /** Whether writes of this kind overtake the client's queued writes. If so, they must be `unordered`. */
   readonly urgent?: boolean;
+  /** Whether writes of this kind are exempt from the order of the client's calls. */
+  readonly unordered?: boolean;
   createRequest(
     session: WriteSession,
     subject: Uint8Array,
@@ -75,9 +80,11 @@ export const DELETE: WriteKind<{ found: boolean; index: number }> = {
 export function submitTo(
   machine: MachineField,
   urgent = false,
+  unordered = false,
 ): WriteKind<SubmitResult> {
   return {
     urgent,
+    unordered: unordered || urgent,
     createRequest: ({ clientId, sequence, acknowledgedUpTo }, command) => ({
       type: "SubmitRequest",
       clientId,
@@ -122,11 +129,19 @@ class ProgressLimits implements CallLimits {
   }
 }
 
+/** An ordered write, as its `Writer` sees it. */
+interface OrderedWrite extends SessionWrite {
+  /** Whether the write is waiting for a new session, with no attempt in flight. */
+  isHeld: boolean;
+  addTo(window: WriteWindow): void;
+}
+
 /** State shared by a client's writes. */
 export class Writer {
   readonly caller: Caller;
   readonly hasFixedId: boolean;
   readonly barriers = new WriteBarriers();
+  readonly order = new WriteOrder<OrderedWrite>();
   /** When a write was last acknowledged. */
   acknowledgedMs = -Infinity;
   /**
@@ -135,6 +150,14 @@ export class Writer {
    */
   progressMs = -Infinity;
   #window: WriteWindow | undefined;
+  /**
+   * The session of the ordered writes. It differs from `#window` if an unordered write has abandoned the
+   * session. That write's error does not prove that no ordered write can still be applied there.
+   */
+  #orderedWindow: WriteWindow | undefined;
+  /** Times out the ordered writes that are waiting for a new session. */
+  readonly #held: WriteQueue<OrderedWrite>;
+  #heldCount = 0;
   #extendedLimits: CallLimits | undefined;
   readonly #platform: WriterPlatform;
 
@@ -142,6 +165,7 @@ export class Writer {
     this.caller = caller;
     this.hasFixedId = clientId !== undefined;
     this.#platform = platform;
+    this.#held = new WriteQueue(platform);
     if (clientId !== undefined) this.#window = new WriteWindow(new Uint8Array(clientId), platform);
   }
 
@@ -201,14 +225,65 @@ export class Writer {
   startSession(): void {
     this.#window = undefined;
   }
+
+  /**
+   * Continues the session of a client that is being closed, so that its abandoned writes cannot take effect
+   * after this writer's. Not with a fixed client id, whose sequence numbers a rerun of the program needs.
+   */
+  takeOver(closing: Writer): void {
+    if (!closing.hasFixedId) this.#window = closing.#orderedWindow?.createSuccessor();
+  }
+
+  /** Adds a write that has its place in `order` to the session's window. */
+  addOrdered(write: OrderedWrite): void {
+    if (this.order.isSessionLost) this.hold(write);
+    else write.addTo(this.#orderedWindow ??= this.window);
+  }
+
+  /**
+   * Holds back an ordered write that was not applied, because the cluster has evicted the session. All
+   * ordered writes move to a new session together, once none has an attempt in flight in the old one.
+   */
+  hold(write: OrderedWrite): void {
+    write.isHeld = true;
+    this.#heldCount++;
+    this.#held.push(write);
+    if (!this.order.isSessionLost) {
+      this.order.isSessionLost = true;
+      for (const { wake } of this.order) wake?.();
+    }
+    this.#maybeMoveHeld();
+  }
+
+  /** Removes a write that has succeeded or failed from `order`. */
+  removeOrdered(place: Place<OrderedWrite>): void {
+    place.leave();
+    if (place.write.isHeld) this.#heldCount--;
+    this.#maybeMoveHeld();
+  }
+
+  #maybeMoveHeld(): void {
+    if (!this.order.isSessionLost || this.#heldCount < this.order.size) return;
+    this.order.isSessionLost = false;
+    this.#window = this.#orderedWindow = undefined;
+    this.#heldCount = 0;
+    while (!this.#held.isEmpty) this.#held.shift();
+    for (const { write } of this.order) {
+      write.isHeld = false;
+      this.addOrdered(write);
+    }
+  }
 }
 
-export class Write<Result> implements SessionWrite, CallHandler {
+export class Write<Result> implements OrderedWrite, CallHandler {
   /**
    * The size of the key or command, plus the value. It is stored rather than computed, because the caller may
    * shrink its buffers after an abort.
    */
   sizeBytes = 0;
+  /** Set while an ordered write is unfinished, from when it has passed the write barriers. */
+  place: Place<OrderedWrite> | undefined;
+  isHeld = false;
   readonly #writer: Writer;
   readonly #kind: WriteKind<Result>;
   readonly #limits: CallLimits;
@@ -220,6 +295,7 @@ export class Write<Result> implements SessionWrite, CallHandler {
   #sequence = 0;
   #isResent = false;
   #isExpired = false;
+  #removeAbortListener: (() => void) | undefined;
 
   constructor(
     writer: Writer,
@@ -257,13 +333,32 @@ export class Write<Result> implements SessionWrite, CallHandler {
   }
 
   #enqueue(): void {
-    this.#window = this.#writer.window;
-    this.#window.add(this);
+    const { signal } = this.#limits;
+    // A write that has already failed is never sent. It only uses up its sequence number.
+    if (this.#kind.unordered || this.#isExpired || signal?.aborted) return this.addTo(this.#writer.window);
+    this.place = new Place<OrderedWrite>(this.#writer.order, this);
+    // An aborted call fails at once, while its attempt or backoff goes on.
+    if (signal !== undefined) this.#removeAbortListener = onAbort(signal, () => this.#leaveOrder());
+    this.#writer.addOrdered(this);
+  }
+
+  addTo(window: WriteWindow): void {
+    this.#window = window;
+    window.add(this);
+  }
+
+  #leaveOrder(): void {
+    const { place } = this;
+    if (place === undefined) return;
+    this.place = undefined;
+    this.#removeAbortListener?.();
+    this.#writer.removeOrdered(place);
   }
 
   start(session: WriteSession): void {
     if (this.#isExpired) return this.#window.finish(session.sequence, false, this.sizeBytes);
     this.#sequence = session.sequence;
+    if (this.place !== undefined) this.place.sequence = session.sequence;
     this.#writer.caller.call(
       this.#kind.createRequest(session, this.#subject, this.#value),
       this.#writer.extendLimits(this.#limits),
@@ -274,6 +369,7 @@ export class Write<Result> implements SessionWrite, CallHandler {
   expire(): void {
     if (this.#isExpired) return;
     this.#isExpired = true;
+    this.#leaveOrder();
     this.#reject(this.#writer.caller.timedOutUnsent(this.#limits));
   }
 
@@ -284,6 +380,7 @@ export class Write<Result> implements SessionWrite, CallHandler {
       this.#writer.acknowledgedMs = this.#writer.caller.nowMs;
       if (this.#window.isOldest(this.#sequence)) this.#writer.progressMs = this.#writer.acknowledgedMs;
     }
+    this.#leaveOrder();
     this.#window.finish(this.#sequence, true, this.sizeBytes);
     this.#resolve(this.#kind.parseResponse(responses[0]));
   }
@@ -292,13 +389,16 @@ export class Write<Result> implements SessionWrite, CallHandler {
     const writer = this.#writer;
     // If the cluster has evicted the session, switch to a new client id, unless the application fixed the id.
     const isEvicted = error instanceof SessionLostError && !writer.hasFixedId;
-    if (isEvicted && this.#window === writer.window) writer.startSession();
+    if (isEvicted && this.#kind.unordered && this.#window === writer.window) writer.startSession();
+    // If no earlier attempt can have been applied, resend the write under a new client id, so that a client
+    // whose session was evicted while it was idle sees no error.
+    const mustResend = isEvicted && !error.isRetry && !this.#isResent && !this.#limits.signal?.aborted;
+    if (!mustResend) this.#leaveOrder();
     this.#window.finish(this.#sequence, false, this.sizeBytes);
-    if (!isEvicted || error.isRetry || this.#isResent) return this.#reject(error);
-    // This was the write's first attempt, so it cannot have been applied. Resend it under the new client id,
-    // so that a client whose session was evicted while it was idle sees no error.
+    if (!mustResend) return this.#reject(error);
     this.#isResent = true;
-    this.send(this.#subject, this.#value);
+    if (this.#kind.unordered) this.send(this.#subject, this.#value);
+    else writer.hold(this);
   }
 }
 

@@ -4,7 +4,13 @@
  * @module
  */
 import type { ClientRequest, ClientRequestOf } from "../../../packraft/mod.ts";
-import type { NativeRequests, NativeWrite, Read, ReplicatedState } from "../../state_machine/mod.ts";
+import type {
+  NativeRequests,
+  NativeWrite,
+  Read,
+  ReplicatedState,
+  SessionFields,
+} from "../../state_machine/mod.ts";
 
 /** Requests that go to the Raft core individually, unlike reads and writes, which are batched. */
 export type ClusterRequest = Exclude<
@@ -23,7 +29,8 @@ export type ClusterRequest = Exclude<
   }
 >;
 
-export type Write = NativeWrite | ClientRequestOf<"SubmitRequest">;
+/** A write request. `after` is not a field of the message, but comes from its envelope. */
+export type Write = (NativeWrite | ClientRequestOf<"SubmitRequest">) & Pick<SessionFields, "after">;
 
 /** What each request type waits for, as shown in the console. */
 export const WAIT_DESCRIPTIONS: Readonly<Record<ClusterRequest["type"], string>> = {

@@ -15,7 +15,12 @@ import {
   type PutManyRequest,
   type WriteBlock,
 } from "../../../packraft/mod.ts";
-import { formatThrown, type ReadFreshness, type WriteResult } from "../../state_machine/mod.ts";
+import {
+  formatThrown,
+  type ReadFreshness,
+  type SessionFields,
+  type WriteResult,
+} from "../../state_machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Rejected } from "../../raft/mod.ts";
 import { truncateUtf8 } from "./truncate.ts";
 import { nodeList } from "../../text/mod.ts";
@@ -44,6 +49,8 @@ export function rejectedWrite(result: Exclude<WriteResult, { readonly kind: "don
         `this id was already used by a different write at entry ${result.index}; use a unique id for each write`,
         "idReused",
       );
+    case "early":
+      return error("outOfOrder", "notDone", 0, "the write that this one must follow has not been applied");
   }
 }
 
@@ -186,15 +193,16 @@ export function leadershipLost(): ClientResponse {
 }
 
 /**
- * The error for a write whose `sequence` is 0 or not above its `acknowledgedUpTo`. A write cannot acknowledge
- * its own response or a later one.
+ * The error for a write whose `sequence` is 0, or not above its `acknowledgedUpTo` or `after`. A write cannot
+ * acknowledge or follow itself or a later one.
  */
-export function badSession(
-  { sequence, acknowledgedUpTo }: { readonly sequence: number; readonly acknowledgedUpTo: number },
-): ClientResponse {
+export function badSession({ sequence, acknowledgedUpTo, after }: SessionFields): ClientResponse {
+  const [field, value] = acknowledgedUpTo >= sequence
+    ? ["acknowledgedUpTo", acknowledgedUpTo]
+    : ["after", after];
   const message = sequence === 0
     ? "sequence must be at least 1, got 0"
-    : `acknowledgedUpTo must be less than sequence ${sequence}, got ${acknowledgedUpTo}`;
+    : `${field} must be less than sequence ${sequence}, got ${value}`;
   return error("badRequest", "notDone", 0, message);
 }
 

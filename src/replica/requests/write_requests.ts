@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ClientResponse, Entry } from "../../../packraft/mod.ts";
+import { type ClientResponse, type Entry, LEVEL_0_3_0 } from "../../../packraft/mod.ts";
 import type { WriteResult } from "../../state_machine/mod.ts";
 import type { Accepted } from "../../raft/mod.ts";
 import { requireRequestHandler, type Write } from "./request_context.ts";
@@ -66,11 +66,21 @@ export class WriteRequests<Requester> {
     if (rejection !== undefined) return this.#state.respond(requester, [rejection]);
     this.#proposals.add(
       requester,
-      request,
+      request.after === undefined || this.#keepsOrder ? request : { ...request, after: undefined },
       output.principal?.(requester),
       store.nativeRequests,
       throttle.count,
     );
+  }
+
+  /**
+   * Whether a write may be logged as ordered. The feature levels of a custom state machine do not tell
+   * whether all members can decode that. The level need not be committed: a write that follows it in the log
+   * is applied only after it.
+   */
+  get #keepsOrder(): boolean {
+    const { store, raft } = this.#state;
+    return store.nativeRequests !== undefined && (raft.configuration.levels?.length ?? 0) >= LEVEL_0_3_0;
   }
 
   propose(): void {
@@ -142,7 +152,9 @@ export class WriteRequests<Requester> {
     // `acknowledgedUpTo` lets the cluster forget the results of the client's earlier writes, so it must be
     // below this write's `sequence` (which rules out sequence 0). If a write that broke this rule were
     // logged, whether it is applied would depend on how much of the client's session is still retained.
-    if (request.acknowledgedUpTo >= request.sequence) return badSession(request);
+    if (Math.max(request.acknowledgedUpTo, request.after ?? 0) >= request.sequence) {
+      return badSession(request);
+    }
     return (request.type === "PutManyRequest" ? validatePuts(request) : undefined) ??
       (request.type === "SubmitRequest" ? checkFeatureLevel(request.command, store, raft) : undefined) ??
       (raft.isLeader ? checkWriteBlock(writeBlock) : undefined);
@@ -163,10 +175,11 @@ export class WriteRequests<Requester> {
     if (entry.kind === "configuration") return membersResponse(clusterId, raft.view());
     if (result === undefined) return leadershipLost();
     // A PutManyResponse reports a failed put as index 0, and the client resends that put alone to get the
-    // error. If the client's deduplication session was evicted, return that error directly instead. During
-    // the extra round trip, the client's later writes could overtake these puts.
-    const isSessionEvicted = result.kind === "stale" && resultIndexes.every((index) => index === 0);
-    if (type === "PutManyRequest" && !isSessionEvicted) {
+    // error. If the client's session was evicted or the puts came too early, return that error directly
+    // instead. During the extra round trip, an unordered client's later writes could overtake these puts.
+    const isAllRejected = (result.kind === "stale" || result.kind === "early") &&
+      resultIndexes.every((index) => index === 0);
+    if (type === "PutManyRequest" && !isAllRejected) {
       return { type: "PutManyResponse", indexes: resultIndexes };
     }
     if (result.kind !== "done") return rejectedWrite(result);

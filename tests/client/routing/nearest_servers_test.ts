@@ -94,7 +94,7 @@ Deno.test("reads leave the nearest node while it serves them late or rejects the
     const { workMs } = cluster;
     const isAffected = (node: number, { type }: ClientRequest) => node === 1 && type === "GetRequest";
     if (fault === "late") cluster.workMs = (...args) => isAffected(...args) ? 300 : workMs!(...args);
-    else cluster.override = (...args) => isAffected(...args) ? errorResponse(fault) : undefined;
+    else cluster.override = (node, request) => isAffected(node, request) ? errorResponse(fault) : undefined;
     findReadNodes(cluster, 2);
     cluster.call(200, GET_ANY);
     const attemptCount = cluster.takeRecipients().filter((node) => node === 1).length;

@@ -93,6 +93,13 @@ const CASES: readonly (readonly [rejection: string, condition: string, trigger: 
     fixture.acknowledge(2);
     return fixture;
   }],
+  ["outOfOrder notDone", "an ordered write's predecessor is missing", () => {
+    const fixture = new Fixture([1]);
+    fixture.wait(200);
+    const request = { ...write(2, 0), after: 1 };
+    fixture.sendRequest("target", request);
+    return fixture;
+  }],
   ["shuttingDown notDone", "the node has already stopped", () => {
     const fixture = createLeader();
     fixture.replica.stop();

@@ -3,7 +3,7 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { assert } from "@std/assert";
-import { type ClientRequest, type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
+import { type ClientRequest, type ClientResponse, decodeAfter, encodePacket } from "../../../packraft/mod.ts";
 import {
   type ByteStream,
   Client,
@@ -24,8 +24,8 @@ export class VirtualStore {
   readonly #cluster = new StoreCluster(0);
   readonly machine = this.#cluster.machine;
   #clusterTimeMs = 0;
-  /** Called when a request reaches the store. */
-  onRequest: ((request: ClientRequest) => void) | undefined;
+  /** Called when a request reaches the store. `after` is set for an ordered write. */
+  onRequest: ((request: ClientRequest, after?: number) => void) | undefined;
 
   /** While the cluster is down, it loses all messages and its time stops. */
   isDown = false;
@@ -60,9 +60,13 @@ export class VirtualStore {
     return new Promise((resolve) => this.events.after(durationMs, resolve));
   }
 
-  async serve(request: ClientRequest, send: (response: ClientResponse) => void): Promise<void> {
+  async serve(
+    request: ClientRequest,
+    send: (response: ClientResponse) => void,
+    after?: number,
+  ): Promise<void> {
     this.#advanceClusterTime();
-    this.onRequest?.(request);
+    this.onRequest?.(request, after);
     const reply = this.intercept?.(request) ??
       this.#cluster.respond(request) as ClientResponse | AsyncIterable<ClientResponse>;
     for await (const response of Symbol.asyncIterator in reply ? reply : [reply]) send(response);
@@ -154,7 +158,7 @@ export class VirtualHost implements ClientPlatform {
             responses.push(bytes);
             this.#schedule(this.responseDelayMs + delayMs, deliverResponse);
           }
-        });
+        }, packet.envelope.headers && decodeAfter(packet.envelope.headers));
       }
     };
     return Promise.resolve({

@@ -1,0 +1,98 @@
+/**
+ * The order of a client's unfinished writes (docs/internals/design/client.md).
+ *
+ * Each attempt names the write that it must follow, and the cluster applies it only after that one. That is
+ * what guarantees the order. The client also holds back an attempt that would overtake its predecessor, but
+ * only to save a log entry and a round trip.
+ *
+ * @module
+ */
+import { encodeAfter } from "../../../packraft/mod.ts";
+import { isSameServer, type Route } from "../transport/platform.ts";
+
+/** The ordered writes that have neither succeeded nor failed, as a linked list in call order. */
+export class WriteOrder<Write = unknown> {
+  first: Place<Write> | undefined;
+  last: Place<Write> | undefined;
+  size = 0;
+  /** The number of attempts that the writes have made. */
+  attemptCount = 0;
+  /** Set from when the session turns out to be evicted until the writes move to a new one. */
+  isSessionLost = false;
+
+  *[Symbol.iterator](): Generator<Place<Write>> {
+    for (let place = this.first; place !== undefined; place = place.next) yield place;
+  }
+}
+
+/** A write's position in its client's order. */
+export class Place<Write = unknown> {
+  readonly write: Write;
+  previous: Place<Write> | undefined;
+  next: Place<Write> | undefined;
+  /** 0 until the write's session window has started it. */
+  sequence = 0;
+  /** Where the write's attempt is in flight, if one is. */
+  server: Route | undefined;
+  /** Resumes the write if it is waiting for its predecessor. */
+  wake: (() => void) | undefined;
+  readonly #order: WriteOrder<Write>;
+  /** The order's `attemptCount` as of this write's latest attempt. */
+  #attempt = 0;
+
+  /** Appends `write` to `order`. */
+  constructor(order: WriteOrder<Write>, write: Write) {
+    this.write = write;
+    this.#order = order;
+    this.previous = order.last;
+    if (order.last === undefined) order.first = this;
+    else order.last.next = this;
+    order.last = this;
+    order.size++;
+  }
+
+  get isSessionLost(): boolean {
+    return this.#order.isSessionLost;
+  }
+
+  /** The envelope headers for an attempt that is sent now. */
+  get headers(): Uint8Array {
+    return encodeAfter(this.previous?.sequence ?? 0);
+  }
+
+  /**
+   * Whether an attempt that is sent to `server` now would arrive right behind its predecessor's. A
+   * predecessor that has not been sent again since this write's last attempt is still at the stage that made
+   * that attempt fail.
+   */
+  canFollowTo(server: Route): boolean {
+    const { previous } = this;
+    return previous === undefined ||
+      (previous.#attempt > this.#attempt && isSameServer(server, previous.server));
+  }
+
+  /** Whether the write has made an attempt. */
+  get wasSent(): boolean {
+    return this.#attempt > 0;
+  }
+
+  onSent(server: Route): void {
+    this.server = server;
+    this.#attempt = ++this.#order.attemptCount;
+    this.next?.wake?.();
+  }
+
+  /** Removes the write from the order, so that no later write waits for it. Call it once. */
+  leave(): void {
+    const { previous, next } = this;
+    const order = this.#order;
+    if (previous === undefined) order.first = next;
+    else previous.next = next;
+    if (next === undefined) order.last = previous;
+    else next.previous = previous;
+    order.size--;
+    this.previous = this.next = undefined;
+    this.wake?.();
+    next?.wake?.();
+  }
+}
