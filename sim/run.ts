@@ -18,6 +18,7 @@ import { EtcdClient } from "./etcd/client.ts";
 import { CoordinationClient } from "./workload/coordination_client.ts";
 import { LibraryClient } from "./workload/library_client.ts";
 import type { VirtualClientPlatform } from "./workload/library_platform.ts";
+import { PipeliningClient } from "./workload/pipelining_client.ts";
 import { World, type WorldOptions } from "./world.ts";
 
 /** Time allowed for a healed majority to serve a write and converge. */
@@ -27,6 +28,7 @@ const LIVENESS_STEP_MS = 200;
 const SERVICE_LIMIT_MS = 20_000;
 /** The id of the first `LibraryClient`. Lower ids belong to the callback-based `SimClient`s. */
 const FIRST_LIBRARY_CLIENT = 101;
+const FIRST_PIPELINING_CLIENT = 141;
 const FIRST_COORDINATION_CLIENT = 151;
 const FIRST_ETCD_CLIENT = 201;
 
@@ -89,10 +91,11 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
     firstId: number,
     count: number,
   ) => Array.from({ length: count }, (_, i) => new Client(firstId + i, seed, world));
-  const { libraryClients, coordinationClients, etcdClients } = world.settings;
+  const { libraryClients, pipeliningClients, coordinationClients, etcdClients } = world.settings;
   const library = create(LibraryClient, FIRST_LIBRARY_CLIENT, libraryClients);
   const applications = [
     ...library,
+    ...create(PipeliningClient, FIRST_PIPELINING_CLIENT, pipeliningClients),
     ...create(CoordinationClient, FIRST_COORDINATION_CLIENT, coordinationClients),
     ...create(EtcdClient, FIRST_ETCD_CLIENT, etcdClients),
   ];

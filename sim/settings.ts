@@ -70,6 +70,8 @@ export interface Settings {
   readonly queueClients: number;
   /** Number of clients that read and write through the promise API of `RpcClient`. */
   readonly libraryClients: number;
+  /** Number of applications that make writes through the public client without awaiting them. */
+  readonly pipeliningClients: number;
   /** Number of applications that use the public client's watches, leases and locks. */
   readonly coordinationClients: number;
   readonly keys: number;
@@ -173,6 +175,7 @@ export const NO_FAULTS: FaultRates = {
 export const NO_ASYNC_CLIENTS = {
   etcdClients: 0,
   libraryClients: 0,
+  pipeliningClients: 0,
   coordinationClients: 0,
   queueClients: 0,
 } as const;
@@ -222,6 +225,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     etcdClients: new Random(seed, "etcd").pick([0, 0, 0, 2]),
     queueClients: new Random(seed, "queue").chance(1 / 8) ? 3 : 0,
     libraryClients: new Random(seed, "library").pick([0, 0, 0, 2]),
+    pipeliningClients: new Random(seed, "pipelining").chance(1 / 6) ? 1 : 0,
     coordinationClients,
     // Small enough to force resyncs of their watches, and at 48 bytes to split most frames.
     ...(coordinationClients > 0 && {

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { type Entry, type PeerMessage, splitBatches } from "../../packraft/mod.ts";
+import { decodeMembership, type Entry, type PeerMessage, splitBatches } from "../../packraft/mod.ts";
 import { checkQuotaResult, decodeCommand, isSingleWrite } from "../../src/kv/mod.ts";
 import type {
   Configuration,
@@ -24,6 +24,7 @@ import { CorruptedStates } from "../faults/corrupted_states.ts";
 import { CommittedMembers, votersIn } from "./committed_members.ts";
 import { checkSyncBeforeSend, type DiskRecord } from "./durability_checker.ts";
 import { isSameBytes, isSameEntry, SeenEntries } from "./seen_entries.ts";
+import { OrderChecker } from "./order_checker.ts";
 import { QueueChecker } from "./queue_checker.ts";
 import { ReadChecker } from "./read_checker.ts";
 import { StoreChecker } from "./store_checker.ts";
@@ -86,10 +87,13 @@ export class Checker {
   readonly #executedAt = new Map<string, number>();
   readonly store = new StoreChecker();
   readonly queue = new QueueChecker();
+  readonly order = new OrderChecker();
   readonly etcd = new EtcdChecker();
   readonly reads = new ReadChecker();
   readonly times = new TimeChecker();
   readonly corruptedStates = new CorruptedStates();
+  /** The feature level as of the last entry that any node has applied. */
+  featureLevel = 0;
   /**
    * Handles an invariant violation. The default handler throws it, which ends the run. The playground
    * continues instead, to show the consequences. Some violations, such as a crash or a message that is sent
@@ -305,9 +309,10 @@ export class Checker {
       return;
     }
     this.#applied[entry.index - 1] = { entry, digest };
+    if (entry.kind === "configuration") this.featureLevel = decodeMembership(entry.data).levels?.length ?? 0;
     this.times.applied(entry);
     this.guard(() => this.store.applied(entry, result));
-    if (result === undefined || result.kind === "stale") return;
+    if (result === undefined || result.kind === "stale" || result.kind === "early") return;
     if (result.index !== entry.index) return; // deduplicated, not executed again
     const command = new LoggedCommand(entry);
     const write = `${command.clientId.toHex()}/${command.sequence}`;
@@ -319,6 +324,7 @@ export class Checker {
       );
     }
     this.#executedAt.set(write, entry.index);
+    this.guard(() => this.order.executed(entry.index, command.command));
     if (result.kind === "done" && checkQuotaResult(result.result) !== undefined) return;
     // Other commands never touch the keys used by stale reads.
     if (isSingleWrite(command.command)) this.reads.recordWrite(entry.index, decodeCommand(entry.data));

@@ -83,6 +83,10 @@ export const INVARIANTS = {
     source: "Raft §8; thesis §6.3",
     description: "a client's write takes effect at most once",
   },
+  "call-order": {
+    source: "ZooKeeper's FIFO client order (Hunt et al. 2010)",
+    description: "a client's writes take effect in the order of its calls, or not at all",
+  },
   "acknowledged-is-committed": {
     source: "Raft §5.3",
     description: "a write is acknowledged only when it is committed",

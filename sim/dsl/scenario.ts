@@ -88,6 +88,7 @@ export const SETTINGS: Omit<Settings, "nodes"> = {
   etcdClients: 0,
   queueClients: 0,
   libraryClients: 0,
+  pipeliningClients: 0,
   coordinationClients: 0,
   keys: 0,
   thinkMs: 100,

@@ -54,6 +54,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "local-reads": { scenario: "paused-leader-read", violates: "bounded-staleness" },
   "retry-applies-again": { scenario: "retry-duplicate", violates: "sessions-apply-once" },
   "retry-applies-on-one-node": { scenario: "retry-duplicate", violates: "equal-digest" },
+  "retry-overtaken": { scenario: "pipelined-writes", violates: "call-order" },
   "sessions-lost-with-snapshot": { scenario: "retry-duplicate", violates: "sessions-apply-once" },
   "lost-write-acknowledged": { scenario: "lost-write", violates: "acknowledged-is-committed" },
   "odd-command-crashes": { scenario: "odd-commands", violates: "no-crash" },

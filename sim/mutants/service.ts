@@ -9,6 +9,7 @@ import {
   type AppliedWrite,
   type LoggedCommand,
   Sessions,
+  type SessionWrite,
   type WriteResult,
 } from "../../src/state_machine/mod.ts";
 import type { Mutant } from "../mutant.ts";
@@ -18,6 +19,17 @@ import { BUSY_CLIENTS } from "./settings.ts";
 class NoSessions extends Sessions {
   override once<Write>(write: Write, execute: (write: Write) => AppliedWrite): WriteResult {
     return execute(write);
+  }
+}
+
+/** Applies ordered writes as they arrive. */
+class UnorderedSessions extends Sessions {
+  override once<Write extends SessionWrite>(
+    write: Write,
+    execute: (write: Write) => AppliedWrite,
+  ): WriteResult {
+    const { clientId, sequence, acknowledgedUpTo, digest, principal } = write;
+    return super.once({ clientId, sequence, acknowledgedUpTo, digest, principal }, () => execute(write));
   }
 }
 
@@ -103,6 +115,13 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     origin: "drafty #9: the leader applied it, its followers did not",
     hooks: (node) => node === 1 ? { createStore: () => new Store(new NoSessions()) } : {},
     settings: { network: RETRIES },
+  },
+  {
+    name: "retry-overtaken",
+    summary: "a node applies a client's write although the one before it has yet to be retried",
+    origin: "drafty 0.2.0; Kafka's producer with retries and several requests in flight, before idempotence",
+    hooks: () => ({ createStore: () => new Store(new UnorderedSessions()) }),
+    settings: { pipeliningClients: 2, faults: { kill: 20, partition: 20 } },
   },
   {
     name: "sessions-lost-with-snapshot",

@@ -34,6 +34,7 @@ const LAST_LINES = 3;
 const CLIENT_INVARIANTS: ReadonlySet<InvariantName> = new Set<InvariantName>([
   "linearizability",
   "sessions-apply-once",
+  "call-order",
   "acknowledged-is-committed",
   "lease-safety",
   "mutual-exclusion",

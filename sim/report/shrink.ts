@@ -178,6 +178,7 @@ const SIMPLIFICATIONS: readonly Simplification[] = [
   ({ etcdClients }) => etcdClients > 0 ? { etcdClients: etcdClients - 1 } : undefined,
   ({ storeClients }) => storeClients > 0 ? { storeClients: storeClients - 1 } : undefined,
   ({ libraryClients }) => libraryClients > 0 ? { libraryClients: libraryClients - 1 } : undefined,
+  ({ pipeliningClients }) => pipeliningClients > 0 ? { pipeliningClients: pipeliningClients - 1 } : undefined,
   ({ coordinationClients }) =>
     coordinationClients > 0 ? { coordinationClients: coordinationClients - 1 } : undefined,
   ({ socketBufferBytes = Infinity }) =>

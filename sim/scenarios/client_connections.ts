@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { labelCall } from "../checkers/order_checker.ts";
 import type { OnDone } from "../workload/client.ts";
 import { scenario } from "../dsl/scenario.ts";
 import type { ScenarioContext } from "../dsl/context.ts";
@@ -57,6 +58,28 @@ export const CLIENT_CONNECTION_SCENARIOS = [
     c.expectEqual("the outcome", runCall(c, (onDone) => client.put("x", onDone, "2")), "unknown");
     c.heal();
     c.expectEqual("x", c.get("x"), "2");
+  }),
+
+  scenario("pipelined-writes", {
+    nodes: 3,
+    description: "a write that reaches the new leader ahead of an earlier one's retry takes effect after it",
+    source: "ZooKeeper's FIFO client order; Kafka's idempotent producer",
+    highlights: ({ request }) => request?.type === "PutRequest",
+  }, (c) => {
+    const client = connectedClient(c);
+    c.settle();
+    client.prefer(2);
+    runCall(c, (onDone) => client.get("x", onDone)); // connects to node 2
+    c.cut(2, 0);
+    client.prefer(2);
+    client.put("x", undefined, labelCall("1", 1));
+    c.advance(20); // the redirect does not arrive
+    c.members.transfer(2);
+    client.put("x", undefined, labelCall("1", 2));
+    c.advance(20);
+    c.heal();
+    c.until("both calls complete", () => client.isIdle);
+    c.expectEqual("x", c.get("x"), labelCall("1", 2));
   }),
 
   scenario("redirected-write", {

@@ -1,6 +1,7 @@
 /** Runs the real client library in the simulator, so its retries, redirects and results are checked too. */
 import { assert, assertEquals } from "@std/assert";
 import { generateSettings, NO_ASYNC_CLIENTS, type SettingsOverride } from "../../sim/settings.ts";
+import type { OrderChecker } from "../../sim/checkers/order_checker.ts";
 import { runSeed } from "../../sim/run.ts";
 import { slowTest } from "../support/slow.ts";
 
@@ -34,8 +35,20 @@ slowTest(
   },
 );
 
+slowTest("writes that are not awaited take effect in call order under faults", async () => {
+  let checkedCount = 0;
+  for (let seed = 1; seed <= 3; seed++) {
+    let order: OrderChecker | undefined;
+    const override = { ...BUSY, libraryClients: 0, pipeliningClients: 2 };
+    const run = await runSeed({ seed, override, onCreate: (world) => order = world.checker.order });
+    assertEquals(run.failure, undefined, `seed ${seed}`);
+    checkedCount += order?.checkedCount ?? 0;
+  }
+  assert(checkedCount > 300, `${checkedCount} writes took effect`);
+});
+
 slowTest("a run with the client library is deterministic", async () => {
-  const options = { seed: 3, override: { ...BUSY, coordinationClients: 3 } };
+  const options = { seed: 3, override: { ...BUSY, pipeliningClients: 1, coordinationClients: 3 } };
   assertEquals(await runSeed(options), await runSeed(options));
 });
 
