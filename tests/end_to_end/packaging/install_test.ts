@@ -53,6 +53,24 @@ testOnProcesses("package.json is up to date", () => {
   return Promise.resolve();
 });
 
+testOnProcesses("an install from git that was not built says what to do", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const folder = await createFolder(cleanup);
+  const { bin, files } = JSON.parse(Deno.readTextFileSync(`${ROOT}package.json`));
+  const installed = `${folder}/node_modules/@drafty/drafty`;
+  for (const path of ["package.json", ...files.filter((path: string) => !path.includes("build/"))]) {
+    cpSync(ROOT + path, `${installed}/${path}`, { recursive: true });
+  }
+  const uses = [
+    `node -e 'require("@drafty/drafty")'`,
+    `node --input-type=module -e 'import { createClient } from "@drafty/drafty/client"'`,
+    `${shellQuoted(`${installed}/${bin.drafty}`)} help`,
+  ];
+  for (const use of uses) {
+    assertMatch(await run(folder, `! ${use} 2>&1`), /without its prepare script.*see Install from git/);
+  }
+}, processProblem ?? await run(ROOT, "node --version").then(() => undefined, () => "needs Node"));
+
 testOnProcesses(
   "npm install git+URL gives a project the command, and the client with its types",
   async () => {
