@@ -15,7 +15,7 @@ import { type Marks, shellCommand } from "./process_tree.ts";
  * and as the third, a mark allows a real-time thread 3,000 years of CPU time.
  */
 const RESOURCES = ["locks", "rss", "rttime"] as const;
-/** The smallest mark. Marks have 18 digits, so they match neither each other nor a limit that a user chose. */
+/** The smallest mark. With 18 random digits, it matches neither another mark nor a user's limit. */
 const MIN_MARK = 10n ** 17n;
 
 interface SoftLimit {
@@ -69,7 +69,7 @@ function setSoftLimit({ resource, value }: SoftLimit): boolean {
   return runPrlimit(`--${resource}=${value}:`) !== undefined;
 }
 
-/** Runs util-linux's `prlimit` on this process. Returns its output, or undefined if it is missing or fails. */
+/** Runs util-linux's `prlimit` on this process. Returns its output, or undefined if it fails. */
 function runPrlimit(...args: string[]): string | undefined {
   try {
     const { success, stdout } = shellCommand('exec prlimit "$@"', [`--pid=${Deno.pid}`, ...args])

@@ -14,9 +14,9 @@ import { formatProcessIds, type ProcessId, shellCommand, WALK_SCRIPT } from "./p
 /**
  * The guard's shell script, which kills the tracked processes and their descendants when its input closes,
  * unless it has read the line "dismiss". Any other line, `LIMIT,PROCESSES`, replaces the marked limit and the
- * tracked processes. All processes are stopped before any is killed: otherwise they could fork during the walk
- * of the process tree, or be reparented out of its reach. The variable named by $1 and the limit in $2 find
- * processes that are already orphaned, and the program itself if drafty died before reporting its pid.
+ * tracked processes. All processes are stopped before any is killed: otherwise they could fork during the
+ * walk of the process tree, or be reparented out of its reach. The variable named by $1 and the limit in $2
+ * find processes that are already orphaned, and the program itself if drafty died before reporting its pid.
  */
 const GUARD_SCRIPT = `
 ${WALK_SCRIPT}
