@@ -174,7 +174,7 @@ export class Caller {
       batch.forEach((put, handler, index) => {
         const outcome = batch.outcomeAt(index, batchOutcome);
         if (outcome !== undefined) return this.#afterFirstAttempt(put, limits, handler, server, outcome);
-        if (handler.place !== undefined) handler.place.server = undefined;
+        handler.place?.onAttemptFailed();
         this.#send(put, limits, handler);
       });
     const leader = batch.size > 1

@@ -187,7 +187,6 @@ export class RetryingCall {
 
   #decide(server: ServerAddress, outcome: Outcome): void {
     const { request, pages, handler } = this.#call;
-    if (handler.place !== undefined) handler.place.server = undefined;
     const attempt = this.#shared.forwarding.review(server, toAttempt(request, outcome));
     if (pages?.hasStarted === true && !isFinal(request, outcome)) {
       // A partly delivered response cannot be retried. If the server fell silent, record that, so that a
@@ -197,6 +196,7 @@ export class RetryingCall {
     }
     if (isUnresponsive(attempt) || isSlow(attempt)) this.#timeoutCount++;
     const decision = this.#policy.after(server, attempt);
+    if (decision.kind !== "done") handler.place?.onAttemptFailed();
     // Remember the server if it may be the leader. During the next backoff it may be pinged, and a response
     // from the leader ends the backoff. Include a server that timed out (`isLate`), but not one whose
     // connection broke: its ping might succeed every time, only for the retry to fail again without any

@@ -17,6 +17,8 @@ export class WriteOrder<Write = unknown> {
   size = 0;
   /** The number of attempts that the writes have made. */
   attemptCount = 0;
+  /** Attempts up to this number may be out of order, because one that was in flight with them has failed. */
+  suspectUpTo = 0;
   /** Set from when the session turns out to be evicted until the writes move to a new one. */
   isSessionLost = false;
 
@@ -61,14 +63,14 @@ export class Place<Write = unknown> {
   }
 
   /**
-   * Whether an attempt that is sent to `server` now would arrive right behind its predecessor's. A
-   * predecessor that has not been sent again since this write's last attempt is still at the stage that made
-   * that attempt fail.
+   * Whether an attempt that is sent to `server` now would arrive behind its predecessor's, and that one is
+   * likely to be applied. If writes followed suspect attempts too, each write of a steady stream would be out
+   * of order because the one before it is, and that would never end.
    */
   canFollowTo(server: Route): boolean {
     const { previous } = this;
     return previous === undefined ||
-      (previous.#attempt > this.#attempt && isSameServer(server, previous.server));
+      (previous.#attempt > this.#order.suspectUpTo && isSameServer(server, previous.server));
   }
 
   /** Whether the write has made an attempt. */
@@ -80,6 +82,12 @@ export class Place<Write = unknown> {
     this.server = server;
     this.#attempt = ++this.#order.attemptCount;
     this.next?.wake?.();
+  }
+
+  onAttemptFailed(): void {
+    this.server = undefined;
+    // A suspect attempt was expected to fail, and says nothing about those that were sent since.
+    if (this.#attempt > this.#order.suspectUpTo) this.#order.suspectUpTo = this.#order.attemptCount;
   }
 
   /** Removes the write from the order, so that no later write waits for it. Call it once. */

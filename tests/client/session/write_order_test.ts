@@ -122,6 +122,18 @@ Deno.test("writes keep their order when an earlier one is rejected as busy, and 
   assertEquals(fixture.loggedCount, 201 + 98, "only the writes that were already in flight are logged twice");
 });
 
+Deno.test("a steady stream of writes stops being out of order one round trip after a rejection", () => {
+  const fixture = new Fixture();
+  fixture.cluster.responseDelayMs = 10;
+  fixture.failOnce(1, BUSY);
+  for (const number of range(1, 300)) {
+    fixture.write(number);
+    fixture.cluster.pass(1);
+  }
+  assertEquals(fixture.applied, range(0, 300));
+  assert(fixture.loggedCount <= 301 + 10, `${fixture.loggedCount} writes were logged`);
+});
+
 Deno.test("a write that is rejected for good holds up no later write", () => {
   const fixture = new Fixture();
   fixture.fault = (writes) =>
@@ -142,7 +154,7 @@ Deno.test("a write that has timed out or was aborted holds up no later write, an
     fixture.write(2, ORDERED, isAborted ? { signal: controller.signal } : { timeoutMs: 100 });
     fixture.write(3);
     fixture.cluster.pass(90);
-    assertEquals(fixture.applied, [0]);
+    assertEquals([fixture.applied, fixture.loggedCount], [[0], 2]);
     controller.abort();
     fixture.cluster.pass(30);
     assertEquals(fixture.results.get(3), "done");
