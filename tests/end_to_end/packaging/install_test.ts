@@ -67,7 +67,7 @@ testOnProcesses("an install from git that was not built says what to do", async 
     `${shellQuoted(`${installed}/${bin.drafty}`)} help`,
   ];
   for (const use of uses) {
-    assertMatch(await run(folder, `! ${use} 2>&1`), /without its prepare script.*README.md#install-from-git/);
+    assertMatch(await run(folder, `! ${use} 2>&1`), /without its prepare script.*deno task package/);
   }
 }, processProblem ?? await run(ROOT, "node --version").then(() => undefined, () => "needs Node"));
 
