@@ -183,7 +183,7 @@ export class QueueChecker {
 
   #onConfigure(command: ConfigureQueue): void {
     if (!isChecked(command)) return;
-    for (const { name, value } of command.changes) this.#settings[name] = value;
+    for (const { name, value } of command.changes) Object.assign(this.#settings, { [name]: value });
     if (command.changes.some(({ name }) => name === "rateMax")) this.#startsMs = [];
   }
 

@@ -121,15 +121,17 @@ export { decodeContender, decodeLockKey, encodeLockName } from "./lock_entries.t
 export {
   checkedDelayMs,
   checkedIntervalMs,
-  checkedQueueState,
   createEnqueue,
-  createQueueCalls,
-  describeMessage,
   encodePayload,
   ENQUEUE_OPTIONS,
-  type Enqueued,
   type EnqueueOptions,
-  formatJobError,
+} from "./enqueues.ts";
+export { formatJobError, RetryLaterError } from "./job_errors.ts";
+export {
+  checkedQueueState,
+  createQueueCalls,
+  describeMessage,
+  type Enqueued,
   formatMessageId,
   type MessageRecord,
   MIN_CLAIM_TTL_MS,
@@ -137,7 +139,6 @@ export {
   QueueCalls,
   type QueueCommandResult,
   type QueueStats,
-  RetryLaterError,
 } from "./queue_calls.ts";
 export {
   type ControlOptions,
@@ -146,12 +147,18 @@ export {
   DEDUPLICATION_ENDS,
   encodeConfiguration,
   encodeGroup,
+  encodeTenant,
+  encodeTenantConfiguration,
   type GroupInfo,
+  type JobStats,
   MAX_FAILED_RETENTION_MS,
   MAX_QUEUE_LIMIT,
   type QueueConfiguration,
   type QueueSettings,
   type RateLimit,
+  type TenantConfiguration,
+  type TenantSettings,
+  type TenantStats,
 } from "./queue_controls.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
 export { isTransient, REJECTION_MESSAGES, toRejectedError } from "./rejections.ts";

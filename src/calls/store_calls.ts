@@ -14,9 +14,13 @@ import {
   type Codec,
   DATABASE_REPORT,
   type DatabaseReport,
+  decodeQueueMessage,
+  DELIVERIES,
   type Duplicate,
   DUPLICATES,
+  encodeQueueMessage,
   type HistoryEntry,
+  KEY_VALUE_PAIR,
   LEASE_REPORT,
   type LeaseReport,
   LOCK_RESULT,
@@ -25,6 +29,7 @@ import {
   MAX_READ_KEY_BYTES,
   MAX_READ_KEYS,
   PackraftError,
+  QUEUE_MESSAGE,
   type Range,
   type Read,
   READ_RESULT,
@@ -36,10 +41,10 @@ import {
   type StoreQueries,
   type WatchEvents,
 } from "../../packraft/mod.ts";
-import { FailedPreconditionError, ForbiddenError, ProtocolError, RequestError } from "./errors.ts";
+import { ProtocolError, RequestError } from "./errors.ts";
 import { keyBounds } from "./keys.ts";
 import { toRejectedError } from "./rejections.ts";
-import type { CallOptions, ReadOptions, WriteOptions } from "./validation.ts";
+import { type CallOptions, pickCallOptions, type ReadOptions, type WriteOptions } from "./validation.ts";
 import type { QueryResult } from "./read_results.ts";
 
 /** One page of a read. */
@@ -108,16 +113,6 @@ export interface WatchResponse {
  */
 const COMMAND_MARKER = 0;
 
-/** What the queries that 0.1.0 lacks are for. */
-const NEW_QUERIES = {
-  readMany: `reading more than ${MAX_RANGES} keys at once`,
-  queueSettings: "reading a queue's settings",
-  queueGroups: "listing a queue's groups",
-  groupMessages: "listing a group's jobs",
-} as const;
-/** The size of the largest query that a node of 0.1.0 accepts. */
-const OLD_MAX_QUERY_BYTES = 64 * 1024;
-
 /** The commands and queries of the key-value store. A subclass decides how they reach it. */
 export abstract class StoreCalls {
   /** Sends a command and returns its encoded result. */
@@ -145,8 +140,39 @@ export abstract class StoreCalls {
    * Commits a transaction exactly once. This base method does not implement the `fence` option: only a client
    * has locks, so its subclass `RpcCalls` does.
    */
-  write(atomic: Atomic, options?: SubmitOptions & WriteOptions): Promise<WriteResult> {
-    return this.command("atomic", atomic, options);
+  async write(atomic: Atomic, options?: SubmitOptions & WriteOptions): Promise<WriteResult> {
+    for (;;) {
+      const written = await this.command("atomic", atomic, options);
+      if (written.result.rejection !== "deadLetterKeys") return written;
+      atomic = await this.#listDeadLetterKeys(atomic, written.duplicates ?? [], options);
+      // The first id would only get the rejection again.
+      if (options?.requestId) options = { ...options, requestId: options.requestId.map((byte) => byte + 1) };
+    }
+  }
+
+  /**
+   * Adds the dead-letter keys of the messages that a transaction changes to their enqueues. The store knows
+   * no scopes, so a command must name each key that it can reach for the node to authorize it.
+   */
+  async #listDeadLetterKeys(
+    atomic: Atomic,
+    changed: readonly Duplicate[],
+    options: CallOptions | undefined,
+  ): Promise<Atomic> {
+    const mutations = [...atomic.mutations];
+    const enqueues = [...mutations.entries()].filter(([, { kind }]) => kind === "enqueue");
+    for (const { position, id } of changed) {
+      const [at, mutation] = enqueues[position]!;
+      const query = { database: atomic.database, queue: mutation.key, id };
+      const { results: [entry] } = await this.query("queueMessage", query, pickCallOptions(options));
+      if (entry === undefined) continue;
+      const read = (reader: ByteReader) => (DELIVERIES.read(reader), QUEUE_MESSAGE.read(reader));
+      const stored = decodeResult({ read }, decodeResult(KEY_VALUE_PAIR, entry).value);
+      const message = decodeQueueMessage(mutation.value)!;
+      const replacement = { ids: message.replacement?.ids ?? [], writableKeys: stored.keysIfUndelivered };
+      mutations[at] = { ...mutation, value: encodeQueueMessage(message, message.controls, replacement) };
+    }
+    return { ...atomic, mutations };
   }
 
   /** Sends a command that returns an `AtomicResult`. */
@@ -212,47 +238,9 @@ export abstract class StoreCalls {
       // A plain read is quicker for a few keys, because the node serves it in one step.
       const bounds = [...keys.map(keyBounds), ...ranges];
       result = await this.query("read", { database, ranges: bounds.map(toWholeRange) }, options);
-    } else {
-      // An older node would close the connection on a large query, instead of rejecting it.
-      const isLarge = encodeQuery("readMany", read).length > OLD_MAX_QUERY_BYTES;
-      if (isLarge) await this.#requireNewQueries("readMany", database, options);
-      result = await this.queryNew("readMany", read, options);
-    }
+    } else result = await this.query("readMany", read, options);
     const entries = result.results.flatMap((page) => decodeResult(READ_RESULT, page).entries);
     return { version: result.appliedIndex, entries };
-  }
-
-  /** Like `query`, for one that 0.1.0 lacks. Says what to do if the node is too old for it. */
-  async queryNew<Name extends keyof typeof NEW_QUERIES>(
-    name: Name,
-    fields: StoreQueries[Name],
-    options?: ReadOptions,
-  ): Promise<QueryResult> {
-    try {
-      return await this.query(name, fields, options);
-    } catch (error) {
-      if (mayBeUnknownQuery(error)) await this.#requireNewQueries(name, fields.database, options);
-      throw error;
-    }
-  }
-
-  /** Throws if the node rejects an empty query of 0.2.0, although it serves one of 0.1.0. */
-  async #requireNewQueries(
-    name: keyof typeof NEW_QUERIES,
-    database: string,
-    options: ReadOptions | undefined,
-  ): Promise<void> {
-    const probeOptions = { ...options, onAge: undefined };
-    try {
-      await this.query("readMany", { database, keys: [], ranges: [] }, probeOptions);
-    } catch (error) {
-      if (!mayBeUnknownQuery(error)) throw error;
-      await this.query("read", { database, ranges: [] }, probeOptions);
-      throw new FailedPreconditionError(
-        `${NEW_QUERIES[name]} needs drafty 0.2.0; upgrade the nodes first`,
-        "levelTooLow",
-      );
-    }
   }
 
   /**
@@ -265,9 +253,8 @@ export abstract class StoreCalls {
     options?: StreamedReadOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
     const { maxBufferedBytes: _, ...plainOptions } = options ?? {};
-    const small = await this.query("readIfSmall", { database, range }, { ...plainOptions, onAge: undefined })
-      .catch((error) => mayBeUnknownQuery(error) ? undefined : Promise.reject(error));
-    if (!small?.results.length) return yield* this.readStream({ database, ranges: [range] }, options);
+    const small = await this.query("readIfSmall", { database, range }, { ...plainOptions, onAge: undefined });
+    if (small.results.length === 0) return yield* this.readStream({ database, ranges: [range] }, options);
     const { results, appliedIndex, ageMs } = small;
     options?.onAge?.({ appliedIndex, ageMs });
     for (const result of results) yield { ...decodeResult(READ_RESULT, result), version: appliedIndex };
@@ -306,15 +293,6 @@ export abstract class StoreCalls {
 
 function toWholeRange(bounds: Pick<Range, "from" | "before">): Range {
   return { ...bounds, limit: 0, reverse: false, select: "entries" };
-}
-
-/**
- * Whether this is how an older node rejects a query that it does not know. To a scoped token, that is
- * forbidden.
- */
-function mayBeUnknownQuery(error: unknown): boolean {
-  return error instanceof ForbiddenError ||
-    (error instanceof RequestError && error.message.includes("invalid query"));
 }
 
 export function decodeResult<T>(codec: Pick<Codec<T>, "read">, result: Uint8Array): T {

@@ -30,6 +30,9 @@ const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]]
   [/^(lock|fencing)/, ["fence"]],
   [/^(deadline|wait)/, ["timeoutMs"]],
   [/^(ssl|secure|ca)$/, ["tls"]],
+  // As in BullMQ.
+  [/^(attempts|backoff)$/, ["backoffScheduleMs"]],
+  [/^jobid$/, ["deduplication"]],
 ];
 const CONDITION = /^(if|prev|version|(cas|nx|xx)$)/;
 

@@ -45,9 +45,11 @@ export {
   QUEUE_STATES,
   queueKeyPrefix,
   QueueKeys,
+  type QueuePart,
   type QueueSection,
   type QueueState,
   toQueueState,
+  type TurnKind,
 } from "./queue_keys.ts";
 export { describeChangedNumber } from "./json_numbers.ts";
 export { toSerializable } from "./serializable.ts";

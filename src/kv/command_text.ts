@@ -3,7 +3,14 @@
  *
  * @module
  */
-import { type Atomic, type Check, isSingleKey, type Mutation, type Transaction } from "../../packraft/mod.ts";
+import {
+  type Atomic,
+  type Check,
+  decodeQueueMessage,
+  isSingleKey,
+  type Mutation,
+  type Transaction,
+} from "../../packraft/mod.ts";
 
 export type FormatBytes = (bytes: Uint8Array) => string;
 
@@ -46,8 +53,11 @@ function formatMutation({ kind, key, before, value }: Mutation, format: FormatBy
     case "min":
     case "max":
     case "increment":
-    case "enqueue":
       return `${kind} ${format(key)} = ${format(value)}`;
+    case "enqueue": {
+      const action = decodeQueueMessage(value)?.replacement?.ids.length ? "update a message of" : kind;
+      return `${action} ${format(key)} = ${format(value)}`;
+    }
   }
 }
 

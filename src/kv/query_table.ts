@@ -14,14 +14,8 @@ import {
 } from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
 import { coversTransaction, type KeyAccess } from "./key_access.ts";
-import {
-  listGroupMessages,
-  listGroups,
-  listMessages,
-  queryMessage,
-  querySettings,
-  queryStats,
-} from "./queues/reads.ts";
+import { listMessages, listScopeMessages, queryMessage } from "./queues/reads.ts";
+import { listGroups, listTenants, querySettings, queryStats, queryTenant } from "./queues/reports.ts";
 import { listDatabases, listLeases, queryIfSmall, queryMany, queryRanges } from "./reads.ts";
 import type { KeyValueState } from "./state.ts";
 
@@ -81,7 +75,11 @@ const QUERIES: { readonly [Name in keyof StoreQueries]: Row<StoreQueries[Name]> 
   queueStats: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryStats },
   queueSettings: { role: "read", keys: ({ queue }, may) => may.key(queue), run: querySettings },
   queueGroups: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listGroups },
-  groupMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listGroupMessages },
+  groupMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listScopeMessages },
+  queueTenants: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listTenants },
+  tenantStats: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryTenant },
+  tenantGroups: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listGroups },
+  tenantMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listScopeMessages },
   aliasedLeases: {
     role: "read",
     keys: (query, may) => query.alias === 0n ? may.allKeys() : may.anyKey() && query.ranges.every(may.range),

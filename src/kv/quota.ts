@@ -8,6 +8,7 @@
  * ```
  * 0xff 0x00, varint used bytes, varint additional bytes, varint quota, varint bytes that compaction can free
  * 0xff 0x01, varint bytes of a queue, varint additional bytes, varint its limit, text database, text queue
+ * 0xff 0x02, varint messages of a tenant, varint additional ones, varint its limit, the same texts, text tenant
  * ```
  *
  * @module
@@ -40,13 +41,13 @@ export const MAX_HISTORY_EXCESS_FRACTION = 0.25;
 export const SPARED_HISTORY_FRACTION = 0.01;
 
 /**
- * The first byte of a command result that reports a full store or queue. No other result starts with this
- * byte.
+ * The first byte of a command result that reports a full store, queue or tenant. No other result starts with
+ * this byte.
  */
 const QUOTA_MARKER = 0xff;
-const STORE_FULL = 0, QUEUE_FULL = 1;
+const STORE_FULL = 0, QUEUE_FULL = 1, TENANT_FULL = 2;
 /**
- * Database and queue names in a "queue full" result are truncated to this length, so that the result stays
+ * The names in a "queue full" or "tenant full" result are truncated to this length, so that the result stays
  * within its size limit.
  */
 const MAX_NAME_LENGTH = 100;
@@ -81,49 +82,82 @@ export function encodeQuotaResult(
   return writer.finish();
 }
 
+type NamedQueue = { readonly database: string; readonly name: string };
+
 export function encodeQueueFullResult(
   usedBytes: number,
   growthBytes: number,
   limitBytes: number,
-  { database, name }: { readonly database: string; readonly name: string },
+  { database, name }: NamedQueue,
 ): Uint8Array {
+  return encodeFullResult(QUEUE_FULL, [usedBytes, growthBytes, limitBytes], [database, name]);
+}
+
+export function encodeTenantFullResult(
+  count: number,
+  addedCount: number,
+  maxCount: number,
+  { database, name }: NamedQueue,
+  tenant: Uint8Array,
+): Uint8Array {
+  const names = [database, name, new TextDecoder().decode(tenant)];
+  return encodeFullResult(TENANT_FULL, [count, addedCount, maxCount], names);
+}
+
+function encodeFullResult(kind: number, numbers: readonly number[], names: readonly string[]): Uint8Array {
   const writer = new ByteWriter(64);
   writer.u8(QUOTA_MARKER);
-  writer.u8(QUEUE_FULL);
-  for (const bytes of [usedBytes, growthBytes, limitBytes]) writer.varint(bytes);
-  for (const each of [database, name]) NAME.write(writer, each.slice(0, MAX_NAME_LENGTH).toWellFormed());
+  writer.u8(kind);
+  for (const number of numbers) writer.varint(number);
+  for (const name of names) NAME.write(writer, name.slice(0, MAX_NAME_LENGTH).toWellFormed());
   return writer.finish();
 }
 
-/**
- * Returns an error response if the result is from {@linkcode encodeQuotaResult} or {@linkcode
- * encodeQueueFullResult}.
- */
+/** Returns an error response if the result reports a full store, queue or tenant. */
 export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined {
   if (result.length === 0 || result[0] !== QUOTA_MARKER) return undefined;
   const reader = new ByteReader(result, 1);
-  const isStoreFull = reader.u8() === STORE_FULL;
+  const kind = reader.u8();
+  const [reason, format] = kind === STORE_FULL
+    ? ["storeFull", formatStoreFull]
+    : kind === QUEUE_FULL
+    ? ["queueFull", formatQueueFull]
+    : ["tenantFull", formatTenantFull];
   return {
     type: "ErrorResponse",
     code: "quotaExceeded",
     outcome: "notDone",
     retryAfterMs: 0,
-    message: isStoreFull ? formatStoreFull(reader) : formatQueueFull(reader),
-    reason: isStoreFull ? "storeFull" : "queueFull",
+    message: format(reader),
+    reason,
   };
+}
+
+function readQueueName(reader: ByteReader): string {
+  const database = NAME.read(reader);
+  return JSON.stringify(NAME.read(reader)) + (database && ` in database ${JSON.stringify(database)}`);
 }
 
 function formatQueueFull(reader: ByteReader): string {
   const usedBytes = reader.varint();
   const growthBytes = reader.varint();
   const limitBytes = reader.varint();
-  const database = NAME.read(reader);
-  const name = NAME.read(reader);
-  const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
-  return `queue ${queue} is full: it uses ${formatSize(usedBytes)} and the write needs ` +
+  return `queue ${readQueueName(reader)} is full: it uses ${formatSize(usedBytes)} and the write needs ` +
     `${formatSize(growthBytes)} more, but other data and queues leave it ${formatSize(limitBytes)} ` +
     "of the storage quota; let workers catch up, retry failed messages, purge those that you no longer need, or raise " +
     "storage.quota_bytes on every voter (docs/guides/queues.md#a-full-queue)";
+}
+
+function formatTenantFull(reader: ByteReader): string {
+  const count = reader.varint();
+  const addedCount = reader.varint();
+  const maxCount = reader.varint();
+  const queue = readQueueName(reader);
+  return `tenant ${
+    JSON.stringify(NAME.read(reader))
+  } of queue ${queue} is full: it has ${count} jobs and the ` +
+    `write adds ${addedCount}, limit ${maxCount}; let workers catch up, retry its failed jobs, or raise its limit ` +
+    "(docs/guides/queues.md#tenants)";
 }
 
 function formatStoreFull(reader: ByteReader): string {

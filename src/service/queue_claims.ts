@@ -34,10 +34,14 @@ export async function claimMessage(
         if (!ended.aborted) throw error;
       });
       if (consumed === undefined) break;
-      const { count, version } = consumed;
+      const { count, version, hasReady, hasSuspects } = consumed;
       idleVersion = version;
-      if (count === 0) await waitForMessage(store, queue.createWatch(consumer, version), signal);
-      else if (!ended.aborted) return version;
+      if (count === 0) {
+        // A claim gives up after it has passed many turns that a new limit has ended.
+        if (!hasReady && !hasSuspects) {
+          await waitForMessage(store, queue.createWatch(consumer, version), signal);
+        }
+      } else if (!ended.aborted) return version;
       else {
         // The worker has disconnected, so put the message back. Letting the claim expire would count against
         // the message, as if it had crashed its worker.

@@ -174,6 +174,12 @@ function drawTransaction(fields: Fields): StoreCommands["transaction"] {
 type Builders<Name extends string> = Record<Name, (fields: Fields) => ClientRequest>;
 
 // These types force a builder for every new command and query.
+const ofTenant = (fields: Fields) => ({
+  database: fields.database(),
+  queue: fields.key(),
+  tenant: hex("00"),
+});
+
 const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequest" | "DeleteRequest"> = {
   PutRequest: (fields) => ({ type: "PutRequest", ...SESSION, key: fields.key(), value }),
   PutManyRequest: (fields) => ({
@@ -233,6 +239,11 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
     submit(
       encodeStoreCommand("configureQueue", { database: fields.database(), queue: fields.key(), changes: [] }),
     ),
+  purge: (fields) =>
+    submit(encodeStoreCommand("purge", { ...ofTenant(fields), group: hex("00"), state: "any" })),
+  configureTenant: (fields) =>
+    submit(encodeStoreCommand("configureTenant", { ...ofTenant(fields), changes: [] })),
+  retryTenant: (fields) => submit(encodeStoreCommand("retryTenant", { ...ofTenant(fields), limit: 1 })),
   purgeGroup: (fields) =>
     submit(
       encodeStoreCommand("purgeGroup", {
@@ -346,6 +357,23 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
         queue: fields.key(),
         onlyBlocked: false,
         limit: 1,
+      }),
+    ),
+  queueTenants: (fields) =>
+    query(encodeStoreQuery("queueTenants", { ...ofTenant(fields), onlyHeld: false, limit: 1 })),
+  tenantStats: (fields) => query(encodeStoreQuery("tenantStats", ofTenant(fields))),
+  tenantGroups: (fields) =>
+    query(encodeStoreQuery("tenantGroups", { ...ofTenant(fields), onlyBlocked: false, limit: 1 })),
+  tenantMessages: (fields) =>
+    query(
+      encodeStoreQuery("tenantMessages", {
+        ...ofTenant(fields),
+        group: hex(""),
+        state: "ready",
+        start: hex("00"),
+        reverse: false,
+        limit: 10,
+        upToVersion: 1,
       }),
     ),
   groupMessages: (fields) =>

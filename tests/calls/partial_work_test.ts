@@ -16,6 +16,7 @@ import {
   QuotaExceededError,
   TimeoutError,
 } from "../../src/client/mod.ts";
+import { unknownCommand } from "../../src/replica/requests/responses.ts";
 import { permitted, runWith } from "../support/cli/capture.ts";
 import { errorResponse } from "../support/client/fake_server.ts";
 import { StoreCluster } from "../support/client/store_cluster.ts";
@@ -34,10 +35,15 @@ const NO_MEMBERS = {
   clusterUid: "",
 } as const;
 
-/** Lets `count` commands of this kind through, and rejects the later ones. */
+/**
+ * Lets `count` commands of this kind through, and rejects the later ones. As a node of 0.2.0, it does not know
+ * the purge that takes one write.
+ */
 function forbidAfter(count: number, name: keyof typeof STORE_COMMANDS) {
   return (request: ClientRequest): ClientResponse | undefined => {
-    const isOfKind = request.type === "SubmitRequest" && request.command[1] === STORE_COMMANDS[name].number;
+    const number = request.type === "SubmitRequest" ? request.command[1] : undefined;
+    if (number === STORE_COMMANDS.purge.number) return unknownCommand("drafty", new Uint8Array());
+    const isOfKind = number === STORE_COMMANDS[name].number;
     return isOfKind && count-- <= 0 ? errorResponse("forbidden") : undefined;
   };
 }

@@ -113,7 +113,10 @@ function createPauseChange(name: "pause" | "resume", summary: string): Operation
     summary,
     async handle(request) {
       await parseBody(request, [], () => {});
-      await openQueue(request).setPaused(name === "pause", { requestId: await request.requestId() });
+      const options = { requestId: await request.requestId() };
+      await (name === "pause"
+        ? openQueue(request).pause(undefined, options)
+        : openQueue(request).resume(options));
       return jsonReply({ ok: true });
     },
   };

@@ -1,41 +1,25 @@
 /**
- * The queries on one queue.
+ * The queries that read one queue's messages. `reports.ts` has those that count them.
  *
  * @module
  */
 import {
   compareBytes,
-  CONTROL_REPORT,
-  type ControlReport,
-  DEFAULT_SETTINGS,
-  GROUP_REPORT,
   type GroupListing,
-  type GroupQuery,
-  type GroupReport,
   MAX_CLAIMS,
   type MessageListing,
   type MessageQuery,
   QUEUE_DATABASE,
-  QUEUE_REPORT,
-  type QueueName,
-  type QueueReport,
-  STORED_SETTINGS,
+  type TenantListing,
 } from "../../../packraft/mod.ts";
-import {
-  continueRange,
-  encodeSubqueueName,
-  NO_ACTIVITY,
-  QueueKeys,
-  toQueueState,
-} from "../../encodings/mod.ts";
+import { continueRange, QueueKeys, toQueueState } from "../../encodings/mod.ts";
 import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../../state_machine/mod.ts";
 import { entryKey } from "../engine/entry_records.ts";
-import { type EntryStore, type EntryView, splitEntry } from "../engine/entry_store.ts";
-import { encodeRecord } from "../results.ts";
-import { measureSpace, type State } from "./space.ts";
+import type { EntryStore, EntryView } from "../engine/entry_store.ts";
+import { WHOLE_QUEUE } from "./purges.ts";
+import type { State } from "./space.ts";
 import { StoredQueue } from "./stored_queue.ts";
-import { countMembers, reportGroup } from "./subqueues.ts";
-import { findFailedRetentionMs } from "./transitions.ts";
+import { findRange } from "./sweeps.ts";
 
 /**
  * The largest total size of claimed messages that is attached to the response to a claim. A larger claim is
@@ -43,11 +27,12 @@ import { findFailedRetentionMs } from "./transitions.ts";
  */
 const MAX_ATTACHED_BYTES = 64 * 1024;
 /** How many entries a listing passes between pauses. About a millisecond of work. */
-const MAX_SKIPPED = 512;
+export const MAX_SKIPPED = 512;
 
-export function openQueue({ databases, now }: State, keys: QueueKeys): StoredQueue | undefined {
-  const entries = databases.get(QUEUE_DATABASE)?.entries;
-  return entries && new StoredQueue(entries, keys, now);
+/** Returns a queue for reading, or undefined if the store has no queues at all. */
+export function findStoredQueue(state: State, keys: QueueKeys): StoredQueue | undefined {
+  const entries = state.databases.get(QUEUE_DATABASE)?.entries;
+  return entries && new StoredQueue(entries, keys, state);
 }
 
 /**
@@ -73,7 +58,7 @@ function* queryLargeMessage(query: MessageQuery, getState: () => State): Generat
 /** A message's encoded key and value, valid until the next write. */
 function findEntry(state: State, { database, queue, id }: MessageQuery): Uint8Array | undefined {
   const keys = new QueueKeys(database, queue);
-  const location = openQueue(state, keys)?.find(id);
+  const location = findStoredQueue(state, keys)?.find(id);
   return location && state.databases.get(QUEUE_DATABASE)?.entries.peek(keys.message(location))?.bytes;
 }
 
@@ -97,13 +82,21 @@ export function readSmallClaim({ databases }: State, keys: QueueKeys, claim: num
 export function* listMessages(listing: MessageListing, getState: () => State): Generator<Uint8Array> {
   const { database, queue, state, limit, upToVersion } = listing;
   const keys = new QueueKeys(database, queue);
+  const purges = findStoredQueue(getState(), keys)?.purges;
+  const [isPurging, purgedVersion] = [purges?.hasAny, purges?.findVersion(state) ?? 0];
   const isListed = ({ bytes, version }: EntryView): boolean => {
+    if (version <= purgedVersion) return false;
+    if (isPurging && !findStoredQueue(getState(), keys)?.has(keys.parseLocation(entryKey(bytes))!)) {
+      return false;
+    }
     if (version <= upToVersion) return true;
     // The entry was written after `upToVersion`, but the message may have entered this state earlier, for
     // example if its claim was only renewed. A claimed message has the claim's version in its key. For other
     // states, look up when the message last moved.
     if (state === "claimed") return QueueKeys.parseOrder(entryKey(bytes)) <= upToVersion;
-    const movedVersion = openQueue(getState(), keys)?.findMovedVersion(QueueKeys.parseId(entryKey(bytes)));
+    const movedVersion = findStoredQueue(getState(), keys)?.findMovedVersion(
+      QueueKeys.parseId(entryKey(bytes)),
+    );
     return movedVersion !== undefined && movedVersion <= upToVersion;
   };
   let listedCount = 0;
@@ -170,93 +163,32 @@ function* mergeScans(
   }
 }
 
-/** Like {@linkcode listMessages} for one group, in the group's order. */
-export function* listGroupMessages(listing: GroupListing, getState: () => State): Generator<Uint8Array> {
-  const { database, queue, group, state, start, reverse, limit, upToVersion } = listing;
+/** Like {@linkcode listMessages} for one tenant, or for one group in the group's order. */
+export function* listScopeMessages(
+  listing: GroupListing | TenantListing,
+  getState: () => State,
+): Generator<Uint8Array> {
+  const { database, queue, state, start, reverse, limit, upToVersion } = listing;
   const keys = new QueueKeys(database, queue);
-  const members = continueRange(keys.members(encodeSubqueueName({ group, rank: 0 }), state), start, reverse);
+  const scope = { ...WHOLE_QUEUE, ...listing };
+  const range = { ...continueRange(findRange(keys, scope, state), start, reverse), isReverse: reverse };
+  const purgedVersion = findStoredQueue(getState(), keys)?.purges.findVersion(state, scope) ?? 0;
   let listedCount = 0;
   let skippedCount = 0;
-  for (
-    const { bytes, version }
-      of openQueue(getState(), keys)?.entries.store.scan({ ...members, isReverse: reverse }) ?? []
-  ) {
+  for (const { bytes, version } of getState().databases.get(QUEUE_DATABASE)?.entries.scan(range) ?? []) {
     if (listedCount === limit) return;
-    // A "member" key is written when its message enters the state. The scan shows the past, so check that the
-    // key is still the same.
+    // Such a key is written when its message enters the state. The scan shows the past, so check that the key
+    // is still the same.
     const key = entryKey(bytes);
-    const current = openQueue(getState(), keys);
-    const isListed = version <= upToVersion && current?.entries.store.peek(key)?.version === version;
-    const location = isListed ? current.find(QueueKeys.parseId(key)) : undefined;
+    const current = version > purgedVersion && version <= upToVersion
+      ? findStoredQueue(getState(), keys)
+      : undefined;
+    const location = current?.entries.peek(key)?.version === version
+      ? current.find(QueueKeys.parseId(key))
+      : undefined;
     if (current !== undefined && location !== undefined && toQueueState(location.section) === state) {
       listedCount++;
       yield (current.entries.store.peek(keys.message(location)) as EntryView).bytes.slice();
     } else if (++skippedCount % MAX_SKIPPED === 0) yield PAUSE;
   }
-}
-
-/** Yields the largest groups. It reads the counts of every group, but no message. */
-export function* listGroups(query: GroupQuery, getState: () => State): Generator<Uint8Array> {
-  const keys = new QueueKeys(query.database, query.queue);
-  const queue = openQueue(getState(), keys);
-  if (queue === undefined) return;
-  const { groupConcurrency } = queue.limits;
-  const largest: GroupReport[] = [];
-  const keepLargest = () => largest.sort((a, b) => countMembers(b) - countMembers(a)).splice(query.limit);
-  let count = 0;
-  for (const { bytes } of queue.entries.store.scan(keys.range("subqueue"))) {
-    const group = reportGroup(keys, splitEntry(bytes), groupConcurrency);
-    if (group !== undefined && (group.isBlocked || !query.onlyBlocked)) largest.push(group);
-    if (++count % MAX_SKIPPED > 0) continue;
-    keepLargest();
-    yield PAUSE;
-  }
-  keepLargest();
-  for (const group of largest) yield encodeRecord(GROUP_REPORT, group);
-}
-
-export function querySettings({ database, queue }: QueueName, getState: () => State): Uint8Array[] {
-  const keys = new QueueKeys(database, queue);
-  const settings = openQueue(getState(), keys)?.limits.settings ?? DEFAULT_SETTINGS;
-  return [encodeRecord(STORED_SETTINGS, {
-    ...settings,
-    groupConcurrency: settings.groupConcurrency || 1,
-    failedRetentionMs: findFailedRetentionMs(getState(), keys, settings),
-  })];
-}
-
-/**
- * Returns a queue's statistics. Those of its controls are a second result, which 0.1.0's clients ignore and
- * 0.1.0's nodes do not send. One query therefore works with either version, and sees one point in time.
- */
-export function queryStats({ database, queue }: QueueName, getState: () => State): Uint8Array[] {
-  const keys = new QueueKeys(database, queue);
-  const report = encodeRecord(QUEUE_REPORT, reportQueue(getState(), keys));
-  const controls = reportControls(getState(), keys);
-  return Object.values(controls).some(Boolean) ? [report, encodeRecord(CONTROL_REPORT, controls)] : [report];
-}
-
-export function reportControls(state: State, keys: QueueKeys): ControlReport {
-  const queue = openQueue(state, keys);
-  const { waiting = 0, blockedGroups = 0 } = queue?.subqueues.totals ?? {};
-  const isPaused = queue?.limits.settings.isPaused ?? false;
-  return { isPaused, isAtLimit: !isPaused && queue?.limits.capacity === 0, waiting, blockedGroups };
-}
-
-export function reportQueue(state: State, keys: QueueKeys): QueueReport {
-  const queue = openQueue(state, keys);
-  const space = measureSpace(state);
-  const limitBytes = space.computeLimitBytes(keys);
-  const readySinceMs = queue?.readySinceMs ?? Infinity;
-  return {
-    ready: queue?.count("ready") ?? 0,
-    delayed: queue?.count("delayed") ?? 0,
-    claimed: queue?.count("claimed") ?? 0,
-    failed: queue?.count("failed") ?? 0,
-    dropped: queue?.totals.droppedCount ?? 0,
-    ...(queue?.activity ?? NO_ACTIVITY).total,
-    readySinceMs: readySinceMs < Infinity ? [readySinceMs] : [],
-    usedBytes: space.usage.measure(keys),
-    limitBytes: limitBytes < Infinity ? [limitBytes] : [],
-  };
 }

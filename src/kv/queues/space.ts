@@ -21,7 +21,7 @@ import type { QueueKeys } from "../../encodings/mod.ts";
 import type { Databases } from "../engine/databases.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import type { Histories } from "../history/histories.ts";
-import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
+import { DATABASE_OVERHEAD_BYTES, encodeQueueFullResult } from "../quota.ts";
 import { QueueUsage, type StatisticsKind } from "./usage.ts";
 
 const RESERVE_FRACTION = 1 / 8;
@@ -78,6 +78,13 @@ export class QueueSpace {
 
   canGrow(keys: QueueKeys, growthBytes: number, takenBytes = 0): boolean {
     return this.usage.measure(keys) + growthBytes <= this.computeLimitBytes(keys, takenBytes);
+  }
+
+  /** Returns a "queue full" result if the queue cannot grow by this much. */
+  checkGrowth(keys: QueueKeys, growthBytes: number, takenBytes = 0): Uint8Array | undefined {
+    if (this.canGrow(keys, growthBytes, takenBytes)) return undefined;
+    const limitBytes = this.computeLimitBytes(keys, takenBytes);
+    return encodeQueueFullResult(this.usage.measure(keys), growthBytes, limitBytes, keys);
   }
 
   /** Whether one more queue may keep statistics of this kind. */

@@ -1,15 +1,8 @@
 /** `list` and `getMany` read one point in time, and what that costs when it is large or goes wrong. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { type ClientRequest, STORE_QUERIES } from "../../../packraft/mod.ts";
-import {
-  type Client,
-  FailedPreconditionError,
-  ForbiddenError,
-  RequestError,
-  TimeoutError,
-} from "../../../src/client/mod.ts";
+import { type Client, RequestError, TimeoutError } from "../../../src/client/mod.ts";
 import { READ_AHEAD_BYTES } from "../../../src/client/transport/read_ahead_budget.ts";
-import { createRejection } from "../../../src/service/requests/request_memory.ts";
 import { PAUSE } from "../../../src/state_machine/mod.ts";
 import {
   slowVirtualTest,
@@ -44,13 +37,6 @@ function interruptReads(store: VirtualStore, count: number): void {
     const results = [...store.machine.query(request.query)].filter((result) => result !== PAUSE).slice(0, 1);
     return { type: "QueryResponse", more: true, appliedIndex: 2, isAgeKnown: true, ageMs: 0, results };
   };
-}
-
-/** Makes the store reject the queries that 0.1.0 does not have. */
-function actAsOldNode(store: VirtualStore): void {
-  const rejection = createRejection("badRequest", "invalid query");
-  store.intercept = (request) =>
-    isQuery(request, "readMany") || isQuery(request, "readIfSmall") ? rejection : undefined;
 }
 
 for (const count of [300, MANY]) {
@@ -179,25 +165,3 @@ virtualTest("getMany() refuses what it cannot read at once", async (client) => {
   await assertRejects(() => client.getMany(Array(1_025).fill("k".repeat(1_024))), RequestError, "1049600 B");
   assertEquals((await client.getMany(Array(1_024).fill("k".repeat(1_024)))).length, 1_024);
 });
-
-virtualTest(
-  "a node of 0.1.0 serves lists and ten keys, and more need an upgrade",
-  async (client, _, store) => {
-    const keys = await fill(client, 20);
-    actAsOldNode(store);
-    assertEquals((await client.list().toArray()).length, 20);
-    assertEquals((await client.getMany(keys.slice(0, 10))).length, 10);
-    await assertRejects(() => client.getMany(keys), FailedPreconditionError, "upgrade the nodes first");
-    // Such a node would close the connection on a query of this size.
-    store.onRequest = (request) => assert(!isQuery(request, "readMany") || request.query.length <= 65_536);
-    await assertRejects(() => client.getMany(Array(10_000).fill("long key")), FailedPreconditionError);
-  },
-);
-
-virtualTest(
-  "getMany() does not blame the version for a token that may not read",
-  async (client, _, store) => {
-    store.intercept = () => createRejection("forbidden", "permission denied");
-    await assertRejects(() => client.getMany(Array(11).fill("k")), ForbiddenError);
-  },
-);

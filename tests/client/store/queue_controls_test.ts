@@ -127,6 +127,7 @@ for (const remedy of ["retry", "cancel", "groupConcurrency"] as const) {
       assertEquals((await queue.groups()).map(({ name }) => name), ["a", "b"]);
       assertEquals(await queue.groups({ blocked: true }), [{
         name: "a",
+        tenant: undefined,
         ready: 1,
         delayed: 0,
         claimed: 0,
@@ -342,7 +343,15 @@ slowVirtualTest(
 
 virtualTest("settings change one by one, and outlast a purge and a snapshot", async (client, _, store) => {
   const queue = client.queue();
-  const defaults = { concurrency: null, groupConcurrency: 1, rateLimit: null, failedRetentionMs: null };
+  const defaults = {
+    concurrency: null,
+    groupConcurrency: 1,
+    rateLimit: null,
+    failedRetentionMs: null,
+    tenantConcurrency: null,
+    tenantRateLimit: null,
+    tenantMaxJobs: null,
+  };
   assertEquals(await queue.settings(), { ...defaults, isPaused: false });
   assertEquals((await client.database().queue().settings()).failedRetentionMs, 14 * DAY_MS);
   const settings = {
@@ -350,6 +359,9 @@ virtualTest("settings change one by one, and outlast a purge and a snapshot", as
     groupConcurrency: 2,
     rateLimit: { max: 3, windowMs: 4 },
     failedRetentionMs: 6,
+    tenantConcurrency: 7,
+    tenantRateLimit: { max: 8, windowMs: 9 },
+    tenantMaxJobs: 10,
   };
   for (const [name, value] of Object.entries(settings)) await queue.configure({ [name]: value });
   await queue.pause();

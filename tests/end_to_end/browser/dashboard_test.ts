@@ -495,6 +495,9 @@ browserTest(
     await confirm(page, "Configure");
     await waitForText(page, "Queue orders", "Concurrency: 7");
     assertEquals(await orders.settings(), {
+      tenantConcurrency: null,
+      tenantRateLimit: null,
+      tenantMaxJobs: null,
       concurrency: 7,
       groupConcurrency: 1,
       rateLimit: { max: 100, windowMs: 1_000 },

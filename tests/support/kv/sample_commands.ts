@@ -8,6 +8,7 @@ import { bytes } from "./commands.ts";
 import {
   atomic,
   changeFields,
+  configureQueue,
   consumeFields,
   encodeStoreCommand,
   mutation,
@@ -32,6 +33,14 @@ const FIELDS: StoreCommands = {
   changeMessages: changeFields(),
   configureQueue: { database: "", queue: bytes("k"), changes: [{ name: "concurrency", value: 1 }] },
   purgeGroup: { database: "", queue: bytes("k"), group: bytes("g"), state: "any", limit: 1 },
+  purge: { database: "", queue: bytes("k"), tenant: bytes("t"), group: bytes("g"), state: "any" },
+  configureTenant: {
+    database: "",
+    queue: bytes("k"),
+    tenant: bytes("t"),
+    changes: [{ name: "isPaused", value: 1 }],
+  },
+  retryTenant: { database: "", queue: bytes("k"), tenant: bytes("t"), limit: 1 },
   setHistory: { database: "db", enabled: true, retention: DEFAULT_RETENTION },
   transaction: putTransaction("db", "k"),
   compact: { database: "db", revision: 1 },
@@ -58,4 +67,20 @@ export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
     "atomic enqueue with controls",
     atomic([mutation("enqueue", "k1", queueMessage({}, { group: bytes("g") }))]),
   ],
+  [
+    "atomic enqueue with a tenant",
+    atomic([mutation("enqueue", "k1", queueMessage({}, { tenant: bytes("t") }))]),
+  ],
+  [
+    "atomic enqueue with a replacement",
+    atomic([
+      mutation(
+        "enqueue",
+        "k1",
+        queueMessage({}, {}, { ids: [{ version: 1, position: 0 }], writableKeys: [bytes("k2")] }),
+      ),
+    ]),
+  ],
+  ["configureQueue with a tenant limit", configureQueue("k", { tenantMaxJobs: 1 })],
+  ["configureQueue with a timed pause", configureQueue("k", { pauseMs: 1 })],
 ]);

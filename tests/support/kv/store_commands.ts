@@ -20,6 +20,7 @@ import {
   type Range,
   READ_RESULT,
   type ReadResult,
+  type Replacement,
   type SettingChange,
   STORE_COMMANDS,
   STORE_QUERIES,
@@ -74,6 +75,7 @@ export function atomic(mutations: Mutation[], rest: Partial<Atomic> = {}): Uint8
 export function queueMessage(
   rest: Partial<QueueMessage> = {},
   controls?: Partial<MessageControls>,
+  replacement?: Replacement,
 ): Uint8Array {
   const defaults = {
     group: NO_BYTES,
@@ -81,22 +83,29 @@ export function queueMessage(
     deduplicationId: NO_BYTES,
     until: "finished",
     sequence: 0,
+    tenant: NO_BYTES,
   } as const;
-  return encodeQueueMessage({
-    value: bytes("job"),
-    encoding: "bytes",
-    backoffScheduleMs: [],
-    keysIfUndelivered: [],
-    ...rest,
-  }, controls && { ...defaults, ...controls });
+  return encodeQueueMessage(
+    {
+      value: bytes("job"),
+      encoding: "bytes",
+      backoffScheduleMs: [],
+      keysIfUndelivered: [],
+      ...rest,
+    },
+    controls && { ...defaults, ...controls },
+    replacement,
+  );
 }
 
 export function configureQueue(
   name: string,
   settings: Partial<Record<SettingChange["name"], number>>,
+  tenant = "",
 ): Uint8Array {
   const changes = Object.entries(settings).map(([name, value]) => ({ name, value }) as SettingChange);
-  return encodeStoreCommand("configureQueue", { database: "", queue: bytes(name), changes });
+  const fields = { database: "", queue: bytes(name), tenant: bytes(tenant), changes };
+  return encodeStoreCommand(tenant === "" ? "configureQueue" : "configureTenant", fields);
 }
 
 export function consumeFields(rest: Partial<Consume> = {}): Consume {

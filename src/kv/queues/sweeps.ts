@@ -1,0 +1,105 @@
+/**
+ * Work on a queue that is too much for one entry: deleting the messages of a purge, and bringing every group
+ * and tenant in line with new settings. Either has taken effect before this work is done.
+ *
+ * While there is more to do, the queue has a "sweep" key that expires at once. Each expiry does one step, so
+ * the work goes on without a client, and at the same entries on every node.
+ *
+ * The constants below determine the replicated state, so changing one requires a feature level.
+ *
+ * @module
+ */
+import { ByteReader, nextKey } from "../../../packraft/mod.ts";
+import { continueRange, encodeSubqueueName, QueueKeys, type QueueState } from "../../encodings/mod.ts";
+import { PURGE_PROGRESS, type Scope } from "./purges.ts";
+import { REFRESH, sumCounts } from "./records.ts";
+import type { StoredQueue } from "./stored_queue.ts";
+import { parseGroup } from "./subqueues.ts";
+
+/** How many messages, groups or tenants a step visits, which takes a few milliseconds. */
+const STEP_SIZE = 250;
+/** How many groups or tenants a change of settings visits in its own entry. */
+const FIRST_REFRESH_SIZE = 64;
+/** The messages that can hold a group back go first. */
+const DELETION_ORDER: readonly QueueState[] = ["claimed", "failed", "delayed", "ready"];
+const EMPTY: Uint8Array = new Uint8Array();
+
+/** Does one step of the queue's outstanding work, and schedules the next. */
+export function sweep(queue: StoredQueue, refreshSize = STEP_SIZE): void {
+  const { entries } = queue;
+  refreshSome(queue, refreshSize);
+  for (let left = STEP_SIZE; left > 0 && queue.purges.hasAny;) left -= 1 + deleteSome(queue, left);
+  const key = entries.keys.single("sweep");
+  if (queue.refresh === undefined && !queue.purges.hasAny) entries.delete(key);
+  else entries.put(key, EMPTY, entries.expireAfter(1));
+}
+
+/**
+ * Starts to apply new settings to every tenant, and to every group if `groupConcurrency` has changed. Until a
+ * group or a tenant is reached, a claim checks it before it starts any of its messages.
+ */
+export function startRefresh(queue: StoredQueue, oldGroupConcurrency: number): void {
+  const { entries, limits, refresh } = queue;
+  entries.write(entries.keys.single("refresh"), REFRESH, {
+    oldGroupConcurrency: refresh?.oldGroupConcurrency ?? oldGroupConcurrency,
+    visitsGroups: refresh?.visitsGroups || limits.groupConcurrency !== oldGroupConcurrency,
+    tenant: EMPTY,
+    start: EMPTY,
+  });
+  sweep(queue, FIRST_REFRESH_SIZE);
+}
+
+function refreshSome(queue: StoredQueue, limit: number): void {
+  const { entries, keys, refresh } = queue;
+  if (refresh === undefined) return;
+  let tenant: Uint8Array = refresh.tenant.slice();
+  let start: Uint8Array = refresh.start.slice();
+  for (let count = 0; count < limit; count++) {
+    const ownKeys = keys.forTenant(tenant);
+    const [subqueue] = refresh.visitsGroups
+      ? entries.first(continueRange(ownKeys.range("subqueue"), start, false), 1)
+      : [];
+    if (subqueue !== undefined) {
+      start = nextKey(subqueue.key);
+      const group = parseGroup(ownKeys, subqueue.key);
+      if (group !== undefined) queue.refreshSubqueue({ tenant, group, rank: 0 });
+      continue;
+    }
+    if (tenant.length > 0) queue.tenants.open(tenant).onLimitsChanged();
+    const [next] = entries.first({ ...keys.range("tenant"), from: nextKey(keys.tenantCounts(tenant)) }, 1);
+    if (next === undefined) return void entries.delete(keys.single("refresh"));
+    [tenant, start] = [keys.parseNames(next.key).tenant, EMPTY];
+  }
+  entries.write(keys.single("refresh"), REFRESH, { ...refresh, tenant, start });
+}
+
+/** Visits up to `limit` messages in one state for the first purge, and returns how many it visited. */
+function deleteSome(queue: StoredQueue, limit: number): number {
+  const { entries, keys, purges } = queue;
+  const [first] = entries.first(keys.range("purge"), 1);
+  if (first === undefined) return limit;
+  const key = first.key.slice();
+  const progress = { ...PURGE_PROGRESS.read(new ByteReader(first.value.slice())) };
+  const state = DELETION_ORDER.find((each) => progress[each] > 0) ?? "ready";
+  const range = continueRange(findRange(keys, keys.parseNames(key), state), progress.start, false);
+  const found = purges.counts[state] > 0 ? entries.first(range, limit).map(({ key }) => key.slice()) : [];
+  for (const key of found) {
+    const location = queue.findStored(QueueKeys.parseId(key));
+    if (location !== undefined && !queue.has(location)) queue.delete(location);
+  }
+  if (found.length === limit) progress.start = nextKey(found.at(-1)!);
+  else Object.assign(progress, { [state]: 0, start: EMPTY });
+  if (sumCounts(progress) > 0) entries.write(key, PURGE_PROGRESS, progress);
+  else purges.remove(key);
+  return found.length;
+}
+
+/** The range that has a key for each of a scope's messages in a state. */
+export function findRange(
+  queueKeys: QueueKeys,
+  { tenant, group }: Scope,
+  state: QueueState,
+): ReturnType<QueueKeys["range"]> {
+  const keys = queueKeys.forTenant(tenant);
+  return group.length > 0 ? keys.members(encodeSubqueueName({ group, rank: 0 }), state) : keys.range(state);
+}
