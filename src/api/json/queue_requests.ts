@@ -14,8 +14,17 @@ export const QUEUE_WRITE = {
   parameters: ["queue", "db", "key_encoding"],
 } as const;
 
-export function openQueue(request: ApiRequest, store = request.writer): QueueCalls {
-  return createQueueCalls(store, request.database, request.queue);
+/** The calls on the queue in the path, confined to the tenant that the query names, if any. */
+export function openQueueCalls(request: ApiRequest, store = request.writer): QueueCalls {
+  return narrowToTenant(createQueueCalls(store, request.database, request.queue), request.text("tenant"));
+}
+
+/**
+ * Confines the calls to a tenant, unless it is absent. An empty or null one is an error, because an unset
+ * variable must not pause or purge the whole queue.
+ */
+export function narrowToTenant(queue: QueueCalls, tenant: unknown): QueueCalls {
+  return tenant === undefined ? queue : queue.forTenant(tenant);
 }
 
 /**

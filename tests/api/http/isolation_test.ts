@@ -93,9 +93,12 @@ async function listJsonProbes(cluster: ApiCluster, { id, receipt }: { id: string
     {},
     { json: 1 },
     { id },
+    { id, json: 1 },
     { receipt },
     { receipt, delay_ms: 1 },
     { state: "ready" },
+    { state: "ready", tenant: "a" },
+    { tenant: "a" },
     { writes: [{ delete: "a" }] },
   ];
   const paths: Record<string, Record<string, { parameters: { name: string }[]; requestBody?: object }>> =
@@ -107,7 +110,9 @@ async function listJsonProbes(cluster: ApiCluster, { id, receipt }: { id: string
     for (const [name, { parameters, requestBody }] of Object.entries(methods)) {
       const method = name.toUpperCase();
       const accepts = ([key]: [string, unknown]) => parameters.some(({ name }) => name === key);
-      const queries = DATABASES.flatMap((db) => [{ db }, { db, prefix: "a", ttl: "1h", state: "ready" }])
+      const queries = DATABASES.flatMap((
+        db,
+      ) => [{ db }, { db, prefix: "a", ttl: "1h", state: "ready" }, { db, state: "ready", tenant: "a" }])
         .map((query) => formatQuery(Object.fromEntries(Object.entries(query).filter(accepts))));
       for (const query of new Set(queries)) {
         for (const json of requestBody ? bodies : [undefined]) {

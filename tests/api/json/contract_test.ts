@@ -79,6 +79,9 @@ async function loadContract(cluster: ApiCluster) {
   const optionalBodies = operations.filter(({ requestBody }) => requestBody && !requestBody.required);
   assertEquals(optionalBodies.map(({ operationId }) => operationId), [
     "claimMessage",
+    "retryAllMessages",
+    "pauseQueue",
+    "resumeQueue",
     "transferLeadership",
     "takeSnapshot",
   ]);
@@ -194,7 +197,15 @@ slowTest("the server and its OpenAPI document agree", async () => {
     const { receipt, ...message } =
       (await call(200, "POST /v1/queues/612f62/claim?db=d&key_encoding=hex", { json: { ttl_ms: 60_000 } }))
         .message;
-    assertEquals(message, { id, group: null, priority: 0, attempt: 1, suspect: false, json: job.json });
+    assertEquals(message, {
+      id,
+      tenant: null,
+      group: null,
+      priority: 0,
+      attempt: 1,
+      suspect: false,
+      json: job.json,
+    });
     for (const status of [200, 409]) {
       for (const each of ["extend", action]) {
         await post(status, each, { receipt, ...each === "postpone" && { delay_ms: 600_000 } });
@@ -212,6 +223,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
     await post(action === "fail" || action === "postpone" ? 200 : 404, "retry", { id });
   }
   await post(404, "cancel", { id });
+  await post(404, "update", { id, json: 2 });
   await post(200, "cancel", { id: (await post(200, "messages", job)).id });
   await post(200, "messages", { value: "later", delay_ms: 600_000 });
   assertEquals((await call(200, "GET /v1/queues/a%2Fb/stats?db=d")).delayed, 1);
@@ -225,6 +237,9 @@ slowTest("the server and its OpenAPI document agree", async () => {
     group_concurrency: 2,
     rate_limit: { max: 1, window_ms: 9 },
     failed_retention_ms: null,
+    tenant_concurrency: 4,
+    tenant_rate_limit: { max: 5, window_ms: 6 },
+    tenant_max_jobs: 7,
   };
   await post(200, "configure", settings);
   for (const action of ["pause", "resume"]) {
@@ -266,6 +281,21 @@ slowTest("the server and its OpenAPI document agree", async () => {
   assertEquals(await call(200, "POST /v1/queues/a/b/purge?db=d", { json: { state: "delayed" } }), {
     count: 1,
   });
+  const tenant = "t";
+  const debounced = {
+    json: 1,
+    tenant,
+    group: "g",
+    deduplication: { id: "x", until: "started", replace: true },
+  };
+  await post(200, "update", { id: (await post(200, "messages", debounced)).id, json: 2 });
+  await post(200, "configure", { tenant, concurrency: 1, rate_limit: { max: 1, window_ms: 1 }, max_jobs: 1 });
+  await post(200, "pause", { tenant, for_ms: 600_000 });
+  for (const read of ["stats?", "settings?", "groups?", "messages?state=ready&"]) {
+    await call(200, `GET /v1/queues/a/b/${read}db=d&tenant=t`);
+  }
+  await call(200, "GET /v1/queues/612f62/tenants?db=d&key_encoding=hex&held&limit=1");
+  await post(200, "purge", { tenant, state: "all" });
   assertEquals((await call(200, "GET /v1/databases")).databases.map(({ db }: { db: string }) => db), [
     null,
     "d",

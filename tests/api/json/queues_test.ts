@@ -98,6 +98,77 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
   assertEquals((await cluster.json("POST /v1/queues/shop/a/messages", { as, json })).code, "forbidden");
 });
 
+testOnLoopback("an operation that names a tenant reads or changes only that tenant", async () => {
+  await using cluster = await ApiCluster.start();
+  const post = (action: string, json: object) => cluster.json(`POST /v1/queues/q/${action}`, { json });
+  const get = (path: string) => cluster.json(`GET /v1/queues/q/${path}`);
+  for (const tenant of ["a", "b", undefined]) {
+    for (const json of [1, 2]) await post("messages", { json, tenant, group: "g" });
+    const { message } = await post("claim", {});
+    assertEquals(message.tenant, tenant ?? null);
+    await post("fail", { receipt: message.receipt, retry: false });
+  }
+  for (const tenant of ["", null, 7]) {
+    for (const action of ["purge", "retry-all", "pause", "resume", "configure"]) {
+      const { error } = await post(action, { tenant, ...action === "purge" && { state: "all" } });
+      assertMatch(error, /^tenant must be a non-empty string/);
+    }
+  }
+  assertMatch((await get("messages?state=ready&tenant=")).error, /^tenant must be a non-empty string/);
+  assertMatch((await post("configure", { max_jobs: 1 })).error, /^a queue has no max_jobs/);
+  assertMatch(
+    (await post("configure", { tenant: "a", group_concurrency: 1 })).error,
+    /^a tenant has no group/,
+  );
+
+  await post("configure", { tenant_concurrency: 3 });
+  await post("configure", { tenant: "a", max_jobs: 2 });
+  assertEquals((await post("messages", { json: 3, tenant: "a" })).reason, "tenantFull");
+  await post("pause", { tenant: "a", for_ms: 3_600_000 });
+  assertEquals(await get("settings?tenant=a"), {
+    concurrency: 3,
+    rate_limit: null,
+    max_jobs: 2,
+    is_paused: true,
+  });
+  const { paused_until, is_full, ready } = await get("stats?tenant=a");
+  assertEquals([Math.round((Date.parse(paused_until) - Date.now()) / 3_600_000), is_full, ready], [
+    1,
+    true,
+    1,
+  ]);
+  const queue = await get("stats");
+  assertEquals([queue.is_paused, queue.paused_tenants, queue.full_tenants, queue.failed], [false, 1, 1, 3]);
+  const tenantsOf = (items: { tenant: string | null }[]) => items.map(({ tenant }) => tenant).sort();
+  assertEquals(tenantsOf((await get("groups")).groups), ["a", "b", null]);
+  assertEquals(tenantsOf((await get("groups?tenant=b")).groups), ["b"]);
+  assertEquals(tenantsOf((await get("messages?state=ready&tenant=b&group=g")).messages), ["b"]);
+  assertEquals(tenantsOf((await get("messages?state=ready&group=g")).messages), [null]);
+
+  assertEquals(await post("retry-all", { tenant: "b" }), { count: 1 });
+  assertEquals([(await get("tenants")).tenants.length, (await get("tenants?held")).tenants.length], [2, 1]);
+  await post("resume", { tenant: "a" });
+  assertEquals((await get("stats")).paused_tenants, 0);
+  const purge = { json: { tenant: "a", state: "all" }, headers: { "Idempotency-Key": "once" } };
+  for (const _ of [1, 2]) {
+    assertEquals(await cluster.json("POST /v1/queues/q/purge", purge), { count: 2 });
+    await post("messages", { json: 4, tenant: "a" });
+  }
+  assertEquals(tenantsOf((await get("messages?state=ready")).messages), ["a", "a", "b", "b", null]);
+});
+
+testOnLoopback("an update or a replacing duplicate changes a job until it is claimed", async () => {
+  await using cluster = await ApiCluster.start();
+  const post = (action: string, json: object) => cluster.json(`POST /v1/queues/q/${action}`, { json });
+  const deduplication = { id: "d", until: "started", replace: true };
+  const { id } = await post("messages", { json: 1, deduplication });
+  assertEquals(await post("messages", { json: 2, deduplication }), { id, is_duplicate: true });
+  assertEquals((await cluster.json(`GET /v1/queues/q/messages/${id}`)).json, 2);
+  assertEquals(await post("update", { id, json: 3 }), { id });
+  assertEquals((await post("claim", {})).message.json, 3);
+  assertEquals((await post("update", { id, json: 4 })).code, "notFound");
+});
+
 testOnLoopback(
   "a JSON worker gets plain data without its undefined fields, and can fail it for good",
   async () => {
