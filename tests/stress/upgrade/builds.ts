@@ -1,5 +1,5 @@
 /**
- * The two builds of an upgrade: the last release, from the git history, and the working tree.
+ * The builds of an upgrade: the releases, from the git history, and the working tree.
  *
  * @module
  */
@@ -12,7 +12,6 @@ import { draftyCommand } from "../../support/processes/supervised_node.ts";
 import { programProblem } from "../../support/registration.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
-const [LAST_VERSION, { commit: LAST_COMMIT }] = Object.entries(RELEASES).at(-1)!;
 
 export interface CliResult {
   readonly code: number;
@@ -22,7 +21,12 @@ export interface CliResult {
 
 /** One version's program and client library. */
 export class Build {
-  constructor(readonly version: string, readonly program: string, readonly library: typeof currentLibrary) {}
+  constructor(
+    readonly version: string,
+    readonly program: string,
+    readonly libraryUrl: string,
+    readonly library: typeof currentLibrary,
+  ) {}
 
   async tryRun(...args: string[]): Promise<CliResult> {
     const { code, stdout, stderr } = await draftyCommand(args, this.program, ["--allow-all"]).output();
@@ -38,29 +42,35 @@ export class Build {
   }
 }
 
-/** Why the last release cannot be built here, if so. */
+/** Why the releases cannot be built here, if so. */
 export function findHistoryProblem(): string | undefined {
-  const hasCommit = () =>
-    new Deno.Command("git", { args: ["cat-file", "-e", `${LAST_COMMIT}^{commit}`], cwd: ROOT }).outputSync()
-      .success;
-  return programProblem("git", "tar") ??
-    (hasCommit() ? undefined : `needs commit ${LAST_COMMIT.slice(0, 8)}; run git fetch --unshallow`);
+  const problem = programProblem("git", "tar");
+  if (problem !== undefined) return problem;
+  const missing = Object.values(RELEASES).find(({ commit }) =>
+    !new Deno.Command("git", { args: ["cat-file", "-e", `${commit}^{commit}`], cwd: ROOT }).outputSync()
+      .success
+  );
+  return missing && `needs commit ${missing.commit.slice(0, 8)}; run git fetch --unshallow`;
 }
 
-/** Builds both versions in `folder`. */
-export async function buildBoth(folder: string): Promise<{ old: Build; current: Build }> {
-  const source = `${folder}/${LAST_VERSION}`;
+/** Builds one of the `RELEASES` in `folder`. */
+export async function buildRelease(version: string, folder: string): Promise<Build> {
+  const source = `${folder}/${version}`;
+  const [program, library] = [`${source}-drafty.js`, `${source}-client.js`];
   Deno.mkdirSync(source);
-  await runTool(ROOT, "git", "archive", "--output", `${source}.tar`, LAST_COMMIT);
+  await runTool(ROOT, "git", "archive", "--output", `${source}.tar`, RELEASES[version]!.commit);
   await runTool(source, "tar", "-xf", `${source}.tar`);
-  await runTool(source, Deno.execPath(), "task", "build", `${folder}/drafty-old.js`);
-  await runTool(source, Deno.execPath(), "bundle", "--output", `${folder}/client.js`, "src/client/public.ts");
-  await writeBundle(`${folder}/drafty-current.js`);
-  const oldLibrary = await import(pathToFileURL(`${folder}/client.js`).href);
-  return {
-    old: new Build(LAST_VERSION, `${folder}/drafty-old.js`, oldLibrary),
-    current: new Build(VERSION, `${folder}/drafty-current.js`, currentLibrary),
-  };
+  await runTool(source, Deno.execPath(), "task", "build", program);
+  await runTool(source, Deno.execPath(), "bundle", "--output", library, "src/client/public.ts");
+  const libraryUrl = pathToFileURL(library).href;
+  return new Build(version, program, libraryUrl, await import(libraryUrl));
+}
+
+/** Builds the working tree in `folder`. */
+export async function buildCurrent(folder: string): Promise<Build> {
+  const program = `${folder}/drafty-current.js`;
+  await writeBundle(program);
+  return new Build(VERSION, program, import.meta.resolve("../../../src/client/public.ts"), currentLibrary);
 }
 
 async function runTool(cwd: string, program: string, ...args: string[]): Promise<void> {

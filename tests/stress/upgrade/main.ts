@@ -9,9 +9,9 @@ import { runUpgrade } from "./upgrade.ts";
 
 const problem = findHistoryProblem();
 if (problem !== undefined) {
-  console.error(`cannot build the last release: ${problem}`);
+  console.error(`cannot build the releases: ${problem}`);
   Deno.exit(2);
 }
 exitOnSignals();
-await runUpgrade({ stepMs: 10_000, log: console.log });
+await runUpgrade({ stepMs: 10_000, opensEarlierReleases: true, log: console.log });
 console.log("passed: nothing acknowledged was lost, and no node diverged");

@@ -5,46 +5,32 @@
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { type Client, ClientError } from "../../../src/client/public.ts";
-import type { RpcClient } from "../../../src/client/mod.ts";
-import { encodeStoreCommand } from "../../support/kv/store_commands.ts";
 import { eventually } from "../../support/waiting.ts";
 import { TIMEOUT_MS } from "./workload.ts";
 
-const QUEUE = "controlled";
+type Features = Readonly<Record<string, (client: Client) => Promise<unknown>>>;
 
 /** Each needs every node to be upgraded. */
-const COMMANDS: Readonly<Record<string, (client: Client, rpc: RpcClient) => Promise<unknown>>> = {
-  "revoking a token": (_, rpc) =>
-    rpc.submit(encodeStoreCommand("revokeCredentials", { credentials: ["gone"] })),
-  "a group": (client) => client.queue(QUEUE).enqueue("job", { group: "a" }),
-  "a priority": (client) => client.queue(QUEUE).enqueue("job", { priority: 1 }),
-  "deduplication": (client) =>
-    client.queue(QUEUE).enqueue("job", { deduplication: { id: "a", until: "finished" } }),
-  "pausing": (client) => client.queue(QUEUE).pause(),
-  "a limit": (client) => client.queue(QUEUE).configure({ concurrency: 1 }),
-  "purging a group": (client) => client.queue(QUEUE).purge({ group: "a" }),
-};
+const COMMANDS: Features = {};
+/** Each needs the node that serves it to be upgraded. */
+const QUERIES: Features = {};
 
-export async function assertRefused(client: Client, rpc: RpcClient): Promise<void> {
+export async function assertRefused(client: Client): Promise<void> {
   for (const [name, use] of Object.entries(COMMANDS)) {
-    const { reason } = await assertRejects(() => use(client, rpc), ClientError, "upgrade", name);
-    if (name !== "revoking a token") assertEquals(reason, "levelTooLow", name);
+    const { reason } = await assertRejects(() => use(client), ClientError, "upgrade", name);
+    assertEquals(reason, "levelTooLow", name);
   }
 }
 
 /** @param client of a cluster whose nodes all run the last release */
 export async function assertQueriesRefused(client: Client): Promise<void> {
-  const queries = [
-    ...[11, 10_000].map((count) => () => client.getMany(Array(count).fill("some key"))),
-    () => client.queue(QUEUE).settings(),
-    () => client.queue(QUEUE).groups(),
-  ];
-  for (const query of queries) await assertRejects(query, ClientError, "upgrade the nodes", `${query}`);
+  for (const [name, use] of Object.entries(QUERIES)) {
+    await assertRejects(() => use(client), ClientError, "upgrade the nodes", name);
+  }
 }
 
-export async function assertAvailable(client: Client, rpc: RpcClient): Promise<void> {
-  for (const use of Object.values(COMMANDS)) await use(client, rpc);
-  await client.getMany(Array(10_000).fill("some key"));
+export async function assertAvailable(client: Client): Promise<void> {
+  for (const use of Object.values({ ...COMMANDS, ...QUERIES })) await use(client);
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Checks that the working tree restores the last release's backups, and imports its exports.
+ * Checks that the working tree restores a release's backups, and imports its exports.
  *
  * @module
  */
@@ -17,7 +17,7 @@ export interface SavedFiles {
   readonly contents: readonly unknown[];
 }
 
-/** @param run runs a command of the last release against its cluster */
+/** @param run runs a command of a release against its cluster */
 export async function saveFiles(
   folder: string,
   client: Client,
@@ -33,11 +33,14 @@ export async function saveFiles(
   return { backupPath, exportPath, contents: await readContents(client) };
 }
 
+/** @param verifyRestored makes further checks of the restored store */
 export async function verifySavedFiles(
   build: Build,
-  { backupPath, exportPath, contents }: SavedFiles,
+  files: SavedFiles,
+  verifyRestored?: (client: Client) => Promise<void>,
 ): Promise<void> {
-  for (const command of ["restore", "import"]) {
+  const { backupPath, exportPath } = files;
+  for (const command of ["restore", "import"] as const) {
     await using cluster = new NodeCluster({ nodeCount: 1 });
     const config = ["--config", `${cluster.directory}/node-1.toml`];
     if (command === "restore") {
@@ -49,9 +52,19 @@ export async function verifySavedFiles(
       await build.run("import", exportPath, ...config, "--timeout", `${TIMEOUT_MS}ms`);
     }
     await using client = await build.library.connect({ servers: cluster.servers, timeoutMs: TIMEOUT_MS });
-    assertEquals(await readContents(client), contents, command);
-    if (command === "restore") await verifyWaitingJobs(client, { isClaimHeld: false });
+    await verifyStore(client, files, command);
+    if (command === "restore") await verifyRestored?.(client);
   }
+}
+
+/** Checks that a store has the keys of the files, and the waiting jobs, which only an export omits. */
+export async function verifyStore(
+  client: Client,
+  { contents }: SavedFiles,
+  source: "directory" | "restore" | "import",
+): Promise<void> {
+  assertEquals(await readContents(client), contents, source);
+  if (source !== "import") await verifyWaitingJobs(client, { isClaimHeld: false });
 }
 
 async function readContents(client: Client): Promise<unknown[]> {

@@ -1,21 +1,25 @@
 /**
  * Upgrades three nodes from the last release to the working tree, one at a time, while applications of both
- * versions use them.
+ * versions use them. Then opens what the earlier releases have stored.
  *
  * @module
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../src/client/public.ts";
+import { RELEASES } from "../../fixtures/released.ts";
 import { NodeCluster } from "../../support/processes/cluster.ts";
 import { eventually } from "../../support/waiting.ts";
-import { type Build, buildBoth } from "./builds.ts";
+import { type Build, buildCurrent, buildRelease } from "./builds.ts";
+import { verifyEarlierRelease } from "./earlier_releases.ts";
+import { storeHeldJobs, storeJobsDueSoon, verifyHeldJobs, verifyJobsDueSoon } from "./held_jobs.ts";
 import {
   assertAvailable,
   assertOldClientsObeyGroups,
   assertQueriesRefused,
   assertRefused,
 } from "./new_features.ts";
+import { startPurge } from "./purges.ts";
 import { saveFiles, verifySavedFiles } from "./saved_files.ts";
 import { storeWaitingJobs, verifyWaitingJobs } from "./waiting_jobs.ts";
 import { TIMEOUT_MS, Workload } from "./workload.ts";
@@ -27,15 +31,35 @@ const EXIT_NEEDS_NEWER_VERSION = 10;
 export interface UpgradeOptions {
   /** How long the applications run after each step, at least. */
   readonly stepMs: number;
+  /** Whether to also build the releases before the last, and open what they store. */
+  readonly opensEarlierReleases: boolean;
   readonly log: (line: string) => void;
 }
 
 /** @throws at the first violation */
-export async function runUpgrade({ stepMs, log }: UpgradeOptions): Promise<void> {
-  await using cleanup = new AsyncDisposableStack();
-  const cluster = cleanup.use(new NodeCluster({ storage: STORAGE }));
+export async function runUpgrade(options: UpgradeOptions): Promise<void> {
+  const { log } = options;
+  await using cluster = new NodeCluster({ storage: STORAGE, hasHttp: true });
+  const versions = Object.keys(RELEASES);
   log("building the last release and the working tree");
-  const { old, current } = await buildBoth(cluster.directory);
+  const old = await buildRelease(versions.pop()!, cluster.directory);
+  const current = await buildCurrent(cluster.directory);
+  await upgradeCluster(cluster, old, current, options);
+  if (!options.opensEarlierReleases) return;
+  await cluster.killAll();
+  for (const version of versions) {
+    log(`opening a directory, a backup and an export of ${version}`);
+    await verifyEarlierRelease(await buildRelease(version, cluster.directory), current);
+  }
+}
+
+async function upgradeCluster(
+  cluster: NodeCluster,
+  old: Build,
+  current: Build,
+  { stepMs, log }: UpgradeOptions,
+) {
+  await using cleanup = new AsyncDisposableStack();
   const nodes = new Nodes(cluster);
   const workloads: Workload[] = [];
   const step = async (what: string, act: () => Promise<unknown>) => {
@@ -53,11 +77,11 @@ export async function runUpgrade({ stepMs, log }: UpgradeOptions): Promise<void>
       cleanup.use(await nodes.connect(old)),
       cleanup.use(await nodes.connect(current)),
     ];
-    const rpc = cleanup.use(cluster.client());
     // With history, a watch can resume at a node that has restarted from a snapshot.
     await oldClient.history.enable();
     const { version } = await oldClient.put("locked-count", "0");
     cleanup.use(await storeWaitingJobs(oldClient));
+    await storeHeldJobs(oldClient, nodes.httpUrl);
     const files = await saveFiles(cluster.directory, oldClient, (...args) => nodes.run(old, ...args));
     for (const build of [old, current]) {
       workloads.push(cleanup.use(new Workload(build, await nodes.connect(build), nodes.servers, version)));
@@ -76,7 +100,7 @@ export async function runUpgrade({ stepMs, log }: UpgradeOptions): Promise<void>
     await step("new features are refused by a leader of either version", async () => {
       for (const leader of [3, 1]) {
         await nodes.makeLeader(leader);
-        await assertRefused(client, rpc);
+        await assertRefused(client);
       }
     });
     await step("rolling node 1 back with a snapshot that it wrote, and upgrading it again", async () => {
@@ -85,30 +109,16 @@ export async function runUpgrade({ stepMs, log }: UpgradeOptions): Promise<void>
       await nodes.run(old, "status", "--wait", "healthy");
       await nodes.restart(1, current);
     });
-    await step("upgrading node 3; new features work", async () => {
-      await nodes.restart(3, current);
-      await eventually(
-        "the feature level",
-        TIMEOUT_MS,
-        async () => (await nodes.run(current, "status")).includes(`requires drafty ${current.version}`),
-      );
-      await assertAvailable(client, rpc);
-      await assertOldClientsObeyGroups(client, oldClient, (...args) => nodes.run(old, ...args));
-    });
-    await step(`${old.version} refuses the directory of node 3`, async () => {
-      const node = cluster.node(3);
-      await node.terminate();
-      const { code, out, err } = await old.tryRun(
-        "--node",
-        "3",
-        ...nodes.configArgs,
-        "--data",
-        cluster.dataDirectory,
-      );
-      assertStringIncludes(out + err, `requires drafty ${current.version} or later`);
-      assertEquals(code, EXIT_NEEDS_NEWER_VERSION);
-      await node.start();
-    });
+    await step(
+      "upgrading node 3 during purges; suspects and delayed jobs run, and new features work",
+      async () => {
+        await crossLevel(nodes, old, current, client);
+        await verifyHeldJobs(oldClient);
+        await assertAvailable(client);
+        await assertOldClientsObeyGroups(client, oldClient, (...args) => nodes.run(old, ...args));
+      },
+    );
+    await step(`${old.version} refuses the directory of node 3`, () => nodes.assertRefuses(3, old, current));
 
     log("checking the results");
     await Promise.all(workloads.map((workload) => workload.finish()));
@@ -119,7 +129,7 @@ export async function runUpgrade({ stepMs, log }: UpgradeOptions): Promise<void>
     const lockRounds = workloads.reduce((sum, { rounds }) => sum + rounds.locks, 0);
     assertEquals((await client.get("locked-count"))?.text, `${lockRounds}`, "the lock excluded");
     log(`restoring a backup and importing an export of ${old.version}`);
-    await verifySavedFiles(current, files);
+    await verifySavedFiles(current, files, verifyHeldJobs);
     for (const { rounds } of workloads) log(`completed rounds: ${JSON.stringify(rounds)}`);
   } catch (error) {
     console.error(cluster.lastLines());
@@ -127,16 +137,39 @@ export async function runUpgrade({ stepMs, log }: UpgradeOptions): Promise<void>
   }
 }
 
+/** Upgrades the last node while both builds are purging and jobs are falling due, and checks their outcomes. */
+async function crossLevel(nodes: Nodes, old: Build, current: Build, client: Client): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const access = { client, servers: nodes.servers, httpUrl: nodes.httpUrl };
+  const purges = await Promise.all(
+    [old, current].flatMap((build) =>
+      (["group", "queue"] as const).map(async (scope) => cleanup.use(await startPurge(build, scope, access)))
+    ),
+  );
+  await storeJobsDueSoon(client);
+  await nodes.restart(3, current);
+  await eventually(
+    "the feature level",
+    TIMEOUT_MS,
+    async () => (await nodes.run(current, "status")).includes(`requires drafty ${current.version}`),
+  );
+  await Promise.all([...purges.map((purge) => purge.finish()), verifyJobsDueSoon(client)]);
+}
+
 /** What an operator does to the nodes. */
 class Nodes {
   readonly servers: readonly string[];
   readonly configArgs: readonly string[];
+  /** The JSON API of node 1. */
+  readonly httpUrl: string;
   readonly #cluster: NodeCluster;
 
   constructor(cluster: NodeCluster) {
     this.#cluster = cluster;
     this.servers = cluster.servers.map(({ host, port }) => `${host}:${port}`);
     this.configArgs = ["--config", `${cluster.directory}/node-1.toml`];
+    const { host, httpPort } = cluster.node(1).address;
+    this.httpUrl = `http://${host}:${httpPort}`;
   }
 
   run(build: Build, ...args: string[]): Promise<string> {
@@ -158,6 +191,17 @@ class Nodes {
     node.program = program;
     await node.start();
     await this.#cluster.waitUntilFollows(id);
+  }
+
+  /** Checks that `old` does not start on a node's directory, and asks for `current`. */
+  async assertRefuses(id: number, old: Build, current: Build): Promise<void> {
+    const node = this.#cluster.node(id);
+    await node.terminate();
+    const args = ["--node", `${id}`, ...this.configArgs, "--data", this.#cluster.dataDirectory];
+    const { code, out, err } = await old.tryRun(...args);
+    assertStringIncludes(out + err, `requires drafty ${current.version} or later`);
+    assertEquals(code, EXIT_NEEDS_NEWER_VERSION);
+    await node.start();
   }
 
   async makeLeader(id: number): Promise<void> {

@@ -5,6 +5,6 @@ import { runUpgrade } from "./upgrade.ts";
 
 testOnProcesses(
   "the last release and this build share a cluster during a rolling upgrade",
-  () => runUpgrade({ stepMs: 0, log: () => {} }),
+  () => runUpgrade({ stepMs: 0, opensEarlierReleases: false, log: () => {} }),
   findHistoryProblem(),
 );

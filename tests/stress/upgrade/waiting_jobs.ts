@@ -1,5 +1,5 @@
 /**
- * Jobs in every state, which the last release stores before the upgrade and nothing touches during it.
+ * Jobs in every state, which a release stores before the upgrade and nothing touches during it.
  *
  * @module
  */

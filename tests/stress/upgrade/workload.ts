@@ -69,6 +69,7 @@ export class Workload {
     await this.running;
     assertEquals(this.#watched, countTo(writes), "the watch has each write once, in order");
     assertEquals([...this.#handled].sort((a, b) => a - b), countTo(jobs), "every job ran");
+    assertEquals([...this.#handled].filter(isGrouped), countTo(jobs).filter(isGrouped), "the group's order");
   }
 
   /** Checks that a store has exactly the writes that were acknowledged. */
@@ -113,7 +114,7 @@ export class Workload {
   }
 
   #enqueue(n: number): Promise<unknown> {
-    return this.#client.queue(this.#name).enqueue(n);
+    return this.#client.queue(this.#name).enqueue(n, { group: isGrouped(n) ? "ordered" : undefined });
   }
 
   async #runCommands(n: number): Promise<void> {
@@ -131,6 +132,10 @@ export class Workload {
       this.#watched.push(event.kind === "set" ? Number(event.text) : -1);
     }
   }
+}
+
+function isGrouped(job: number): boolean {
+  return job % 4 === 0;
 }
 
 function countTo(count: number): number[] {

@@ -1,0 +1,72 @@
+/**
+ * Workers that bring jobs into a state, and that show in which order they then run.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+import { setTimeout as delay } from "node:timers/promises";
+import type { Job, Queue } from "../../../src/client/public.ts";
+import { eventually } from "../../support/waiting.ts";
+import { TIMEOUT_MS } from "./workload.ts";
+
+/** A worker that claims and settles jobs step by step, over the JSON API. */
+export class JsonWorker {
+  readonly #url: string;
+
+  constructor(httpUrl: string, queue: string) {
+    this.#url = `${httpUrl}/v1/queues/${queue}`;
+  }
+
+  /** Claims the next job, and returns its receipt. */
+  async claim(): Promise<string> {
+    return (await this.#post("claim", { ttl_ms: TIMEOUT_MS })).message.receipt;
+  }
+
+  async settle(action: "extend" | "fail" | "postpone", receipt: string, fields: object): Promise<void> {
+    await this.#post(action, { receipt, ...fields });
+  }
+
+  async #post(action: string, body: object) {
+    const response = await fetch(`${this.#url}/${action}`, { method: "POST", body: JSON.stringify(body) });
+    const text = await response.text();
+    assertEquals(response.status, 200, `${action}: ${text}`);
+    return JSON.parse(text);
+  }
+}
+
+/**
+ * Runs a queue's jobs until it is empty. Returns their messages by group, in the order in which they started.
+ *
+ * @param onOverlap gets the running jobs, newest last, when one starts beside others. It may throw.
+ */
+export async function drain(
+  queue: Queue<string>,
+  onOverlap: (jobs: readonly Job<string>[]) => void = () => {},
+): Promise<Record<string, string[]>> {
+  const starts: Record<string, string[]> = {};
+  const running = new Set<Job<string>>();
+  const errors: unknown[] = [];
+  const stop = new AbortController();
+  const worker = queue.listen(async (message, job) => {
+    (starts[job.group ?? "none"] ??= []).push(message);
+    if (running.add(job).size > 1) onOverlap([...running]);
+    await delay(20);
+    running.delete(job);
+  }, {
+    concurrency: 10,
+    claimTtlMs: TIMEOUT_MS,
+    signal: stop.signal,
+    onError: (error) => errors.push(error),
+  });
+  try {
+    await eventually(`queue ${queue.name} to drain`, TIMEOUT_MS, async () => {
+      const { ready, delayed, claimed, failed } = await queue.stats();
+      return ready + delayed + claimed + failed === 0 || errors.length > 0;
+    });
+  } finally {
+    stop.abort();
+    await worker;
+  }
+  assertEquals(errors, []);
+  return starts;
+}
