@@ -320,14 +320,16 @@ for (const [outcome, runs] of [["enqueued", []], ["missed", [70]]] as const) {
 
 virtualTest("each run's job has the schedule's options", async (client, host, store) => {
   const deduplication = { id: "run", until: "finished" } as const;
-  const options = { group: "a", priority: 3, backoffScheduleMs: [], deduplication };
+  const options = { tenant: "t", group: "a", priority: 3, backoffScheduleMs: [], deduplication };
   const { stop, errors } = startSchedule(host, undefined, undefined, options);
   await store.pass(35_000);
   assertEquals([await stop(), errors], [[10], []]);
   const jobs: unknown[] = [];
-  void client.queue("report").listen((_, job) => jobs.push([job.group, job.priority, job.isLastAttempt]));
+  void client.queue("report").listen((_, job) =>
+    jobs.push([job.tenant, job.group, job.priority, job.isLastAttempt])
+  );
   await store.pass(100);
-  assertEquals(jobs, [["a", 3, true]]);
+  assertEquals(jobs, [["t", "a", 3, true]]);
   await client.close();
 });
 

@@ -8,12 +8,29 @@ import { type Client, ClientError } from "../../../src/client/public.ts";
 import { eventually } from "../../support/waiting.ts";
 import { TIMEOUT_MS } from "./workload.ts";
 
+const QUEUE = "controlled";
+
 type Features = Readonly<Record<string, (client: Client) => Promise<unknown>>>;
 
 /** Each needs every node to be upgraded. */
-const COMMANDS: Features = {};
+const COMMANDS: Features = {
+  "a tenant's job": (client) => client.queue(QUEUE).enqueue("job", { tenant: "a" }),
+  "a limit for each tenant": (client) => client.queue(QUEUE).configure({ tenantConcurrency: 1 }),
+  "a limit for one tenant": (client) => client.queue(QUEUE).tenant("a").configure({ concurrency: 2 }),
+  "pausing a tenant": (client) => client.queue(QUEUE).tenant("a").pause(),
+  "purging a tenant": (client) => client.queue(QUEUE).tenant("a").purge(),
+  "a timed pause": (client) => client.queue(QUEUE).pause({ forMs: 100 }),
+  "updating a job": (client) => client.queue(QUEUE).update("00000000000000010000", "job"),
+  "replacing a duplicate": (client) =>
+    client.queue(QUEUE).enqueue("job", { deduplication: { id: "a", until: "started", replace: true } }),
+};
 /** Each needs the node that serves it to be upgraded. */
-const QUERIES: Features = {};
+const QUERIES: Features = {
+  "listing tenants": (client) => client.queue(QUEUE).tenants(),
+  "a tenant's counts": (client) => client.queue(QUEUE).tenant("a").stats(),
+  "a tenant's groups": (client) => client.queue(QUEUE).tenant("a").groups(),
+  "a tenant's jobs": (client) => Array.fromAsync(client.queue(QUEUE).tenant("a").list("ready")),
+};
 
 export async function assertRefused(client: Client): Promise<void> {
   for (const [name, use] of Object.entries(COMMANDS)) {
@@ -34,7 +51,8 @@ export async function assertAvailable(client: Client): Promise<void> {
 }
 
 /**
- * Checks that the last release's worker obeys groups through retries, and that its CLI shows their jobs.
+ * Checks that the last release's worker obeys groups through retries, with or without a tenant, and that
+ * its CLI shows their jobs.
  *
  * @param runOld runs a command of the last release
  */
@@ -45,7 +63,8 @@ export async function assertOldClientsObeyGroups(
 ): Promise<void> {
   const jobs = ["a", "b"].flatMap((group) => [1, 2, 3].map((n) => `${group}${n}`));
   for (const job of jobs) {
-    await client.queue("grouped").enqueue(job, { group: job[0], backoffScheduleMs: [50] });
+    const tenant = job.startsWith("b") ? "b" : undefined;
+    await client.queue("grouped").enqueue(job, { tenant, group: "same", backoffScheduleMs: [50] });
   }
   assertStringIncludes(await runOld("queue", "list", "grouped"), "b3");
   assertStringIncludes(await runOld("queue", "stats", "grouped"), "6");
