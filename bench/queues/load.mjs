@@ -14,8 +14,16 @@ import { pathToFileURL } from "node:url";
 
 const plan = JSON.parse(process.argv[2]);
 const BULK_JOBS = 500;
-const GROUPS = 1_000;
-const GROUPED = ", 1,000 groups";
+const TENANTS = 1_000;
+/** The ways in which jobs are spread over groups. GroupMQ has no tenants, so it gets only their groups. */
+const GROUPED = { label: ", 1,000 groups", groupCount: 1_000 };
+const TENANTED = { label: ", 1,000 tenants of 10 groups", groupCount: 10 * TENANTS, hasTenants: true };
+/** Limits that every job is checked and counted against, but that none reaches. */
+const TENANT_LIMITS = {
+  tenantConcurrency: 100,
+  tenantRateLimit: { max: 10_000, windowMs: 1_000 },
+  tenantMaxJobs: 100_000,
+};
 const LATENCY_INTERVAL_MS = 50;
 const US_PER_CLOCK_TICK = 10_000;
 
@@ -43,8 +51,15 @@ async function connectDrafty({ side, pids, servers, httpAddress }) {
     rowGroups: [pids.length === 1 ? "1 node" : "3 nodes"],
     add: (job) => queue.enqueue(job),
     addBulk: (jobs) => jobs.reduce((atomic, job) => atomic.enqueue(queue, job), producer.atomic()).commit(),
-    // A baseline may be from before groups.
-    addToGroup: queue.groups && ((job, group) => queue.enqueue(job, { group })),
+    addToGroup: (job, group, tenant) => queue.enqueue(job, tenant ? { group, tenant } : { group }),
+    // A baseline may be from before tenants.
+    setTenantLimits: queue.tenant &&
+      ((isOn) =>
+        queue.configure(
+          Object.fromEntries(
+            Object.entries(TENANT_LIMITS).map(([name, limit]) => [name, isOn ? limit : null]),
+          ),
+        )),
     createWorker(concurrency, handler) {
       const stop = new AbortController();
       return {
@@ -106,6 +121,7 @@ async function connectGroupMq({ side, pids, redisPort }) {
     pids,
     rowGroups: ["1 node", "3 nodes"],
     addToGroup: (data, groupId) => queue.add({ groupId, data }),
+    setTenantLimits() {},
     createWorker(concurrency, handler) {
       let worker;
       return {
@@ -157,17 +173,18 @@ async function measure(system, name, count, work) {
   ];
 }
 
-function enqueue(system, count, concurrency, isGrouped = false) {
+function enqueue(system, count, concurrency, spread) {
   let next = 0;
   const produce = async () => {
     while (next < count) {
       const job = createJob(next++);
-      await (isGrouped ? system.addToGroup(job, `group-${job.n % GROUPS}`) : system.add(job));
+      const tenant = spread?.hasTenants && `tenant-${job.n % TENANTS}`;
+      await (spread ? system.addToGroup(job, `group-${job.n % spread.groupCount}`, tenant) : system.add(job));
     }
   };
   return measure(
     system,
-    `enqueue, ${concurrency} in flight${isGrouped ? GROUPED : ""}`,
+    `enqueue, ${concurrency} in flight${spread?.label ?? ""}`,
     count,
     () => Promise.all(Array.from({ length: concurrency }, produce)),
   );
@@ -183,7 +200,7 @@ function enqueueBulk(system, count) {
 }
 
 /** Runs jobs 0 to `count` - 1. The time ends when the server has the last acknowledgement. */
-async function drain(system, count, concurrency, { onStart = () => {}, isGrouped = false } = {}) {
+async function drain(system, count, concurrency, { onStart = () => {}, spread } = {}) {
   const runs = new Uint8Array(count);
   let left = count;
   let damaged = 0;
@@ -192,13 +209,13 @@ async function drain(system, count, concurrency, { onStart = () => {}, isGrouped
   const worker = await system.createWorker(concurrency, ({ n, body }) => {
     onStart(n);
     if (!(n < count) || body !== createJob(n).body) damaged++;
-    if (isGrouped && runs[n - GROUPS] === 0) damaged++;
+    if (spread && runs[n - spread.groupCount] === 0) damaged++;
     if (runs[n]++ === 0 && --left === 0) onLast();
   });
   let running;
   const samples = await measure(
     system,
-    `process, concurrency ${concurrency}${isGrouped ? GROUPED : ""}`,
+    `process, concurrency ${concurrency}${spread?.label ?? ""}`,
     count,
     async () => {
       running = worker.run();
@@ -249,11 +266,16 @@ async function runRound(system) {
     ...await measureLatency(system, Math.max(5, scaled(30))),
   ];
   if (system.addToGroup === undefined) return plain;
-  return [
-    ...plain,
-    ...await enqueue(system, many, 64, true),
-    ...await drain(system, many, 100, { isGrouped: true }),
+  const measureSpread = async (count, spread) => [
+    ...await enqueue(system, count, 64, spread),
+    ...await drain(system, count, 100, { spread }),
   ];
+  const samples = [...plain, ...await measureSpread(many, GROUPED)];
+  if (system.setTenantLimits === undefined) return samples;
+  await system.setTenantLimits(true);
+  samples.push(...await measureSpread(scaled(20_000), TENANTED));
+  await system.setTenantLimits(false);
+  return samples;
 }
 
 /** RSS includes garbage and the cached log. "Accounted" is drafty's quota usage, and Redis's `used_memory`. */
