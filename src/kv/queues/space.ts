@@ -17,8 +17,8 @@
  * @module
  */
 import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
-import type { QueueKeys } from "../../encodings/mod.ts";
-import type { Databases } from "../engine/databases.ts";
+import type { QueueKeys, Sliced } from "../../encodings/mod.ts";
+import type { Database, Databases } from "../engine/databases.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import type { Histories } from "../history/histories.ts";
 import { DATABASE_OVERHEAD_BYTES, encodeQueueFullResult } from "../quota.ts";
@@ -42,6 +42,8 @@ export interface State {
   readonly quotaBytes: number;
   /** Returns a rejection if the store cannot grow by this much. */
   checkQuota(growthBytes: number): Uint8Array | undefined;
+  /** Handles up to `limit` expired keys of a database. */
+  removeExpired(database: Database, limit: number): Sliced<number>;
 }
 
 export function measureSpace({ databases, usedBytes, quotaBytes }: State): QueueSpace {

@@ -10,7 +10,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { hashBytes, PAUSE } from "../../../src/state_machine/mod.ts";
 import { KeyValueRequests } from "../../../src/kv/key_value_requests.ts";
-import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { checkQuotaResult, KeyValueMachine } from "../../../src/kv/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
 
 export class StoreCluster implements AsyncDisposable {
@@ -22,7 +22,9 @@ export class StoreCluster implements AsyncDisposable {
   /** Starts at 1 because a leader commits a no-op before serving requests. */
   index = 1;
   subscriptionCount = 0;
-  /** Whether a response carries the messages of a claim. A node leaves them out when it is short of memory. */
+  /**
+   * Whether a response carries the messages of a claim. A node leaves them out when it is short of memory.
+   */
   attachesClaim = () => true;
   /** Overrides the response unless it returns undefined. */
   intercept: ((request: ClientRequest) => Reply | undefined) | undefined;
@@ -132,8 +134,9 @@ export class StoreCluster implements AsyncDisposable {
     const command = writer.finish();
     const position = { ...this.#nextPosition(), digest: hashBytes(command) };
     const result = this.machine.apply(command, position);
-    return request.type === "SubmitRequest"
-      ? { type: "SubmitResponse", index: position.index, result }
-      : this.#requests.createWriteResponse(request.type, position.index, result);
+    return checkQuotaResult(result) ??
+      (request.type === "SubmitRequest"
+        ? { type: "SubmitResponse", index: position.index, result }
+        : this.#requests.createWriteResponse(request.type, position.index, result));
   }
 }
