@@ -197,7 +197,16 @@ testOnLoopback("a JSON worker puts a job of the largest size off, and its status
   await post("postpone", { receipt, delay_ms: 7_200_000 });
   assertEquals((await post("acknowledge", { receipt })).code, "claimLost");
   const { time, ...status } = await cluster.json(`GET /v1/queues/hooks/messages/${id}`);
-  assertEquals(status, { id, state: "delayed", group: null, priority: 0, attempts: 0, error: null, json });
+  assertEquals(status, {
+    id,
+    state: "delayed",
+    tenant: null,
+    group: null,
+    priority: 0,
+    attempts: 0,
+    error: null,
+    json,
+  });
   assertEquals(Math.round((Date.parse(time) - Date.now()) / 3_600_000), 2);
   const metrics = await (await cluster.send("GET /metrics")).text();
   const read = (name: string) => Number(new RegExp(`^drafty_${name}\\S* (.*)`, "m").exec(metrics)?.[1]);
