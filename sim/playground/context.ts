@@ -6,6 +6,7 @@
 import { type Mutant, ScenarioContext, type Settings, type SimClient, type World } from "../mod.ts";
 import type { Recorder } from "./recorder.ts";
 import type { Caption, LessonInfo, Message } from "./recording.ts";
+import type { Review } from "./reviews.ts";
 
 /** The one-way latency of every link, long enough for messages to be seen next to the timers. */
 export const DELAY_MS = 30;
@@ -21,6 +22,8 @@ export interface Lesson extends LessonInfo {
   /** The names of the rules and methods that a lesson of the tour is about. See `source.ts`. */
   readonly code?: readonly string[];
   readonly settings?: Partial<Settings>;
+  /** For a lesson whose last caption ends in "Your turn". */
+  readonly review?: Review;
   /**
    * The lesson's script. Playback starts at its first caption, where the lesson's bug is switched on if
    * `hasBug` is set.

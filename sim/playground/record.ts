@@ -21,6 +21,7 @@ import { BUGS } from "./bugs.ts";
 import { DELAY_MS, favour, type Lesson, LessonContext } from "./context.ts";
 import { Recorder } from "./recorder.ts";
 import type { LessonInfo, Recording, Violation } from "./recording.ts";
+import { reviewRun } from "./reviews.ts";
 import { findExcerpts, findRuleSource } from "./source.ts";
 import { SANDBOX, TOUR } from "./tour.ts";
 
@@ -33,6 +34,15 @@ const MAX_NODES = 7;
 const MAX_RUN_MS = 300_000;
 /** How much later a violation may come in a replay with correct rules, which wait for more replies. */
 const VIOLATION_DELAY_MS = 2_000;
+/** The part of a violation's text that says what was harmed, by invariant. */
+const SUBJECTS: Readonly<Record<string, RegExp>> = {
+  "election-safety": /term \d+/,
+  "log-matching": /entry \d+ of term \d+/,
+  "leader-completeness": /entry \d+ of term \d+/,
+  "committed-on-quorum": /entry \d+ of term \d+/,
+  // The term is that of whichever entry took the place of the first.
+  "state-machine-safety": /entry \d+/,
+};
 
 /** Thrown through a lesson's script when the user intervenes. */
 class Interruption extends Error {}
@@ -65,7 +75,7 @@ export function findCause(fragment: string, violation: Violation, decisionsMs: r
   for (const command of link.getAll("do")) if (parseInt(command) > violation.atMs) link.delete("do", command);
   const isInevitable = (bugEndMs?: number) =>
     recordLesson(link, violation.atMs + VIOLATION_DELAY_MS, { bugEndMs }).violations
-      .some(({ invariant, text }) => invariant === violation.invariant && text === violation.text);
+      .some((each) => identify(each) === identify(violation));
   let last = decisionsMs.length - 1;
   for (let first = isSimulation(link) ? last : 0; first < last;) {
     const middle = (first + last) >>> 1;
@@ -73,6 +83,14 @@ export function findCause(fragment: string, violation: Violation, decisionsMs: r
     else first = middle + 1;
   }
   return decisionsMs[last] ?? 0;
+}
+
+/**
+ * Returns what a violation has in common with its counterpart in a replay: the invariant, and the entry or
+ * term that it concerns. The rest of its text may name the winner of an election that went differently.
+ */
+function identify({ invariant, text }: Violation): string {
+  return `${invariant} ${SUBJECTS[invariant]?.exec(text)?.[0] ?? text}`;
 }
 
 /**
@@ -105,6 +123,8 @@ export function recordLesson(
       // Messages that are written together must not be dropped together.
       world.streams.split = (bytes) => [...decodePackets(bytes)].map((packet) => encodePacket(packet));
       favour(world, 1);
+      // With skewed clocks, a partition changes the majority's time, which the leader logs in an extra no-op.
+      for (const { wallClock } of world.hosts) wallClock.synchronize();
     },
   });
   const context = new LessonContext(world, recorder, bugs, hasBug ? lesson.name : undefined);
@@ -118,11 +138,14 @@ export function recordLesson(
     while (world.step(Math.min(untilMs, MAX_RUN_MS)));
   });
   if (failure !== undefined) recorder.addViolation(failure.invariant, failure.detail);
+  const run = recorder.finish();
+  const isUsersTurn = context.captions.at(-1)?.text.includes("Your turn");
   return {
-    ...recorder.finish(),
+    ...run,
     title: lesson.title,
     lesson: describeLesson(lesson),
     captions: context.captions,
+    reviews: lesson.review && isUsersTurn ? reviewRun(lesson.review, run.frames, commands) : [],
     isFinal: failure !== undefined || untilMs >= MAX_RUN_MS,
   };
 }
@@ -190,10 +213,10 @@ async function recordSimulation(link: URLSearchParams): Promise<Omit<Recording, 
     `Trace hash ${run.traceHash}.`,
   ].join(" ");
   const title = scenario?.name ?? `Seed ${seed}`;
-  return { ...run, title, lesson: undefined, captions: [{ atMs: 0, text }], isFinal: true };
+  return { ...run, title, lesson: undefined, captions: [{ atMs: 0, text }], reviews: [], isFinal: true };
 }
 
-function describeLesson({ run: _, code, ...info }: Lesson): LessonInfo {
+function describeLesson({ run: _, review: __, code, ...info }: Lesson): LessonInfo {
   if (info.rule !== undefined) return { ...info, source: findRuleSource(info.name) };
   return code === undefined ? info : { ...info, source: { excerpts: code.flatMap(findExcerpts) } };
 }

@@ -15,6 +15,8 @@ export interface Recording {
    */
   readonly lesson: LessonInfo | undefined;
   readonly captions: readonly Caption[];
+  /** What came of the lesson's "Your turn", from when the user has done it. An empty text ends the last. */
+  readonly reviews: readonly Caption[];
   /** In order of time, starting at 0. Consecutive frames share the objects that did not change. */
   readonly frames: readonly Frame[];
   readonly invariants: readonly Invariant[];

@@ -5,6 +5,7 @@
  */
 import { FIGURE_7_LOGS } from "../mod.ts";
 import { DELAY_MS, type Lesson, type LessonContext, SLOW_SYNC_MS } from "./context.ts";
+import { reviewCrash, reviewDrop, reviewMinority, reviewSlowLeader } from "./reviews.ts";
 
 export const SANDBOX: Lesson = {
   name: "sandbox",
@@ -354,6 +355,7 @@ export const TOUR: readonly Lesson[] = [
     needs: ["votes", "Node"],
     code: ["resetElectionTimer", "voteOfCandidate", "mayVoteFor", "quorum"],
     run: election,
+    review: reviewCrash,
   },
   {
     name: "replication",
@@ -363,6 +365,7 @@ export const TOUR: readonly Lesson[] = [
     needs: ["indexes", "Node", "Client"],
     code: ["quorumIndex", "followerCommitIndex"],
     run: replication,
+    review: reviewMinority,
   },
   {
     name: "slow-disk",
@@ -372,6 +375,7 @@ export const TOUR: readonly Lesson[] = [
     needs: ["indexes", "Disk", "Client"],
     code: ["sendAfterPersist", "ownMatchIndex"],
     run: slowDisk,
+    review: reviewSlowLeader,
   },
   {
     name: "split-vote",
@@ -400,5 +404,14 @@ export const TOUR: readonly Lesson[] = [
     run: logRepair,
   },
   FIGURE_8,
-  { name: "retry", title: "Retry", section: "§8", nodes: 3, needs: ["Client"], code: ["once"], run: retry },
+  {
+    name: "retry",
+    title: "Retry",
+    section: "§8",
+    nodes: 3,
+    needs: ["Client"],
+    code: ["once"],
+    run: retry,
+    review: reviewDrop,
+  },
 ];

@@ -234,6 +234,7 @@ export function Playback({ player, recording, showsAll }) {
     ),
     dropdown("Speed", player.speed, SPEEDS, (speed) => player.speed = speed),
     showsAll && button(isCopied ? "Copied" : "Copy link", copy),
+    h("p", { class: "busy", role: "status" }, player.isSlow ? "Replaying the run…" : null),
   );
 }
 

@@ -6,7 +6,7 @@
 import { h } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { findDecisions } from "./player.js";
-import { button, card, findLeader } from "./widgets.js";
+import { button, card, findLeader, formatTime } from "./widgets.js";
 /** @import { LessonInfo, Recording, Source } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
@@ -35,7 +35,7 @@ export function Guide(view) {
   const isLesson = lesson?.section !== undefined;
   const hasIntervened = isLesson && player.link.has("do");
   const text = narrate(view, count, hasIntervened);
-  useLayoutEffect(revealSubject, [text]);
+  useLayoutEffect(() => revealSubject(text), [text]);
   const { rule, section, source } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
   const showCode = h("button", { class: "quiet", popovertarget: "source" }, "Show the code");
   const previous = captions[count - 2];
@@ -92,7 +92,7 @@ export function Guide(view) {
  * @param {View} view @param {number} count of the captions so far @param {boolean} hasIntervened in a lesson
  */
 function narrate(view, count, hasIntervened) {
-  const { player, recording: { captions, lesson, violations } } = view;
+  const { player, recording: { captions, reviews, lesson, violations } } = view;
   if (lesson && player.hasEnded) {
     const reason = violations.at(-1)?.atMs === player.nowMs
       ? "The run cannot continue after this violation."
@@ -102,7 +102,9 @@ function narrate(view, count, hasIntervened) {
   const takenOver = "Press Play (▶) to see what happens, or drag the timeline back and try something else.";
   const caption = captions[lesson?.section ? count - 1 : 0]?.text;
   if (hasIntervened && count === captions.length) {
-    return `${caption?.match(/Your turn.*/)?.[0] ?? "You have taken over."} ${takenOver}`;
+    const review = reviews.findLast(({ atMs }) => atMs <= player.nowMs);
+    const task = review ? undefined : caption?.match(/Your turn.*/)?.[0];
+    return review?.text || `${task ?? "You have taken over."} ${takenOver}`;
   }
   return suggestNextStep(view) ?? caption ??
     (captions.length === 0
@@ -110,13 +112,18 @@ function narrate(view, count, hasIntervened) {
       : "The cluster is being set up for the lesson.");
 }
 
-/** On a phone, the guide stays at the top. Scrolls the logs, and any controls below them, into view. */
-function revealSubject() {
+/**
+ * On a phone, the guide stays at the top. Scrolls the logs, and any controls below them, into view. If the
+ * guide's text is about the rings, the nodes take precedence.
+ * @param {string} text
+ */
+function revealSubject(text) {
   const guide = document.querySelector(".guide");
   if (guide === null || getComputedStyle(guide).position !== "sticky") return;
   for (const part of [".cluster", ".scroller", ".alarm", ".client form", ".faults:not(:empty)"]) {
     reveal(document.querySelector(part));
   }
+  if (/\brings?\b/.test(text)) reveal(document.querySelector(".cluster"));
 }
 
 /** The code that a lesson is about. @param {Source} source @param {boolean} hasBug */
@@ -142,8 +149,11 @@ function sourcePopover({ excerpts, replacement }, hasBug) {
  *
  * @param {View} view
  */
-function suggestNextStep({ recording, frame }) {
+function suggestNextStep({ player, recording, frame }) {
   if (recording.lesson?.name !== "sandbox") return undefined;
+  if (player.traced) {
+    return "In this step, the broken rule decided wrongly. Continue to see what follows from it.";
+  }
   if (recording.violations.some(({ atMs }) => atMs <= frame.atMs)) {
     return "One of Raft's guarantees is broken. Continue to see what follows from it, or go back to see how it happened.";
   }
@@ -155,7 +165,7 @@ function suggestNextStep({ recording, frame }) {
   const node = isolated.find((node) => node === leader) ?? isolated[0];
   if (node === undefined) return undefined;
   if (leader === undefined) {
-    return `Node ${node.id} is cut off, and there is no leader. Only a majority can elect one.`;
+    return `Node ${node.id} is cut off, and there is no leader. Only a majority can elect one. Watch the rings run out.`;
   }
   if (node !== leader) {
     return `Node ${leader.id} is the leader, and node ${node.id} is cut off. Press “Heal” to let it catch up. ` +
@@ -178,7 +188,7 @@ function reveal(element) {
 
 /**
  * A banner that shows the latest invariant violation, and the bug's wrong decision if playback is paused on
- * one. It offers to go back to that violation's cause.
+ * one. It offers to go back to that violation's cause, where it shows the violation that was traced.
  *
  * @param {View} view
  */
@@ -190,15 +200,18 @@ export function Alarm({ player, recording, frame }) {
   const latest = violations.find(({ invariant }) => isNarrated && invariant === recording.lesson?.harm) ??
     violations.find(({ atMs }) => atMs === violations.at(-1)?.atMs);
   const decision = player.isPlaying ? undefined : frame.events.find(({ kind }) => kind === "bug");
-  const hasEarlierCause = latest && !(decision && latest.atMs === frame.atMs) &&
-    findDecisions(recording, latest).length > 0;
-  return (latest || decision) &&
+  const { traced } = player;
+  const shown = traced ?? latest;
+  const mayHaveOtherCause = latest && !traced &&
+    findDecisions(recording, latest).some((atMs) => atMs !== frame.atMs);
+  const when = traced && traced.atMs > frame.atMs && `Later, at ${formatTime(traced.atMs)}, `;
+  return (shown || decision) &&
     h(
       "div",
       // Playback stops at a violation, and the reason may be scrolled out of view.
-      { class: "alarm", role: "alert", ref: latest?.atMs === player.nowMs ? reveal : null },
+      { class: "alarm", role: "alert", ref: traced || latest?.atMs === player.nowMs ? reveal : null },
       decision && h("p", null, h("b", null, "The bug acts in this step: "), decision.text, "."),
-      latest && h("p", null, h("b", null, `${latest.title} is violated: `), latest.text, "."),
-      hasEarlierCause && button("Go back to the cause", () => player.seekCause(latest)),
+      shown && h("p", null, when, h("b", null, `${shown.title} is violated: `), shown.text, "."),
+      mayHaveOtherCause && button("Go back to the cause", () => player.seekCause(latest)),
     );
 }

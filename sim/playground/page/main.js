@@ -17,6 +17,8 @@ const player = new Player(draw);
 /** @type {Selection} */
 let selection = { node: 1, peer: 2, message: undefined };
 let wantsAll = false;
+/** Whether the focus was last moved with the mouse or a finger, not with Tab. */
+let isPointerFocus = false;
 
 /** @param {Partial<Selection>} change */
 function select(change) {
@@ -120,13 +122,17 @@ addEventListener("keydown", (event) => {
   const { key, target } = event;
   if (key === "Escape") return select({ message: undefined });
   if (event.altKey || event.ctrlKey || event.metaKey || !(target instanceof Element)) return;
-  if (target.matches("input:not([type=range]), select, .scroller")) return;
+  if (key === "Tab") isPointerFocus = false;
+  // A list keeps these keys only for a user who has reached it by keyboard.
+  const isList = target.matches("select, .scroller");
+  if (target.matches("input:not([type=range])") || isList && !isPointerFocus) return;
   if (key === "ArrowLeft") player.stepBack();
   else if (key === "ArrowRight") void player.stepForward();
   else if (key === " " && !target.matches("button, summary")) player.toggle();
   else return;
   event.preventDefault();
 });
+addEventListener("pointerdown", () => isPointerFocus = true);
 // A clicked button gives up the focus. Otherwise Space would press it again instead of playing.
 addEventListener("click", ({ detail, target }) => {
   const isPointer = detail > 0;

@@ -14,6 +14,8 @@ const LOOKAHEAD_MS = 4_000;
 const MAX_TICK_MS = 100;
 /** The debounce delay for updating the address bar. Browsers limit how often the address may change. */
 const ADDRESS_DELAY_MS = 200;
+/** How long a request to the worker may take before the page says that it is running. */
+const SLOW_REQUEST_MS = 300;
 
 export class Player {
   /** @type {Recording | undefined} */
@@ -27,6 +29,13 @@ export class Player {
   link = new URLSearchParams();
   /** How many links were opened, which lets the views reset their state. */
   openCount = 0;
+  /**
+   * The violation whose cause the playhead is at.
+   * @type {Violation | undefined}
+   */
+  traced;
+  /** Whether the worker has been replaying the run for a noticeable time. */
+  isSlow = false;
   #worker = new Worker("worker.js", { type: "module" });
   #onChange;
   #requestId = 0;
@@ -34,6 +43,8 @@ export class Player {
   #animation = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #addressTimer;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #slowTimer;
 
   /** @param {() => void} onChange */
   constructor(onChange) {
@@ -69,6 +80,7 @@ export class Player {
   async open(fragment) {
     clearTimeout(this.#addressTimer);
     this.isPlaying = false;
+    this.traced = undefined;
     this.link = new URLSearchParams(fragment);
     const atMs = this.link.has("t") ? Number(this.link.get("t")) || 0 : undefined;
     this.link.delete("t");
@@ -91,6 +103,7 @@ export class Player {
     if (this.hasEnded) return this.#onChange();
     for (const old of this.link.getAll("do")) if (parseInt(old) > this.nowMs) this.link.delete("do", old);
     this.nowMs = this.commandMs;
+    this.traced = undefined;
     this.link.append("do", `${this.nowMs} ${command}`);
     this.#updateAddress();
     await this.#extend();
@@ -117,10 +130,11 @@ export class Player {
    * Pauses at a point in time.
    *
    * @param {number} atMs
+   * @param {Violation} [traced] the violation that was caused at that time
    */
-  seek(atMs) {
+  seek(atMs, traced) {
     this.isPlaying = false;
-    this.#moveTo(atMs);
+    this.#moveTo(atMs, traced);
     this.#updateAddress();
   }
 
@@ -130,7 +144,7 @@ export class Player {
     // This request would supersede a recording.
     while (this.#isLoading) await new Promise(requestAnimationFrame);
     const decisionsMs = this.recording && findDecisions(this.recording, violation);
-    this.seek(await this.#request({ violation, decisionsMs }));
+    this.seek(await this.#request({ violation, decisionsMs }), violation);
   }
 
   /** The times at which the arrow keys stop: every step and every caption. */
@@ -169,8 +183,10 @@ export class Player {
     else void this.#extend();
   }
 
-  /** @param {number} atMs */
-  #moveTo(atMs) {
+  /** @param {number} atMs @param {Violation} [traced] */
+  #moveTo(atMs, traced) {
+    // Pausing in place, as selecting a message does, keeps the explanation.
+    if (traced || atMs !== this.nowMs) this.traced = traced;
     this.nowMs = Math.max(0, Math.min(atMs, this.recording?.endMs ?? 0));
     this.#onChange();
   }
@@ -194,14 +210,20 @@ export class Player {
   #request(request) {
     const id = ++this.#requestId;
     this.#isLoading = true;
+    this.#slowTimer ??= setTimeout(() => {
+      this.isSlow = true;
+      this.#onChange();
+    }, SLOW_REQUEST_MS);
     this.#worker.postMessage({ id, fragment: `${this.link}`, ...request });
     return new Promise((resolve) => {
       this.#worker.onmessage = ({ data }) => {
         if (data.id !== id) return;
-        this.#isLoading = false;
+        clearTimeout(this.#slowTimer);
+        this.#slowTimer = undefined;
+        this.#isLoading = this.isSlow = false;
         this.error = data.error ?? "";
-        if (data.error === undefined) return resolve(data.result);
-        this.recording = undefined;
+        if (data.error === undefined) resolve(data.result);
+        else this.recording = undefined;
         this.#onChange();
       };
     });

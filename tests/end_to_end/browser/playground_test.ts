@@ -294,6 +294,31 @@ playgroundTest("each violation stops playback and leads to its own cause", async
     await button(page, "Play").waitFor();
   }
 
+  await page.setViewportSize({ width: 375, height: 667 });
+  await open(
+    "lesson=sandbox&do=700+bug+commits-on-one&do=701+partition+1&do=702+put+1+x+1" +
+      "&do=733+bug+reads-without-quorum&do=734+get+1+x&do=1800+partition+2&t=2271",
+  );
+  await button(page, "Go back to the cause").click();
+  await see(page, ".clock", "0.732 s");
+  await see(page, ".alarm", /quorumIndex.*at 2\.271 s, Leader Completeness is violated: node 5/);
+  await saveScreenshot(page, "playground-phone-cause", false);
+  assert(await isInView(page.locator(".alarm")));
+  await checkScreens(page, "cause");
+  await page.keyboard.press("ArrowRight");
+  await see(page, ".alarm", /^Commit on a majority is violated/);
+
+  // The next leader's own wrong commit exposes the first one's.
+  await open("do=1000+bug+commits-on-one&do=1001+partition+1&do=1002+put+1+x+1&t=1100");
+  await page.getByLabel("Speed").selectOption("1");
+  for (const invariant of ["Leader Completeness", "State Machine Safety"]) {
+    await button(page, "Continue").click();
+    await see(page, ".alarm", invariant);
+  }
+  await see(page, ".alarm", "The bug acts in this step");
+  await button(page, "Go back to the cause").click();
+  await see(page, ".clock", "1.032 s");
+
   await open("lesson=votes-twice");
   await page.getByLabel("Timeline").press("End");
   await see(page, ".caption", "two leaders");
@@ -310,6 +335,25 @@ playgroundTest("the guide stays true whatever the user does", async (page, open)
   await button(page, "Crash").click();
   await see(page, ".caption", "Your turn: crash three followers and put another value. Press Play");
 
+  await open("lesson=election");
+  await page.getByLabel("Timeline").press("End");
+  await button(page, "Crash").click();
+  await see(page, ".caption", /^Node 1 is down/);
+  await page.getByLabel("Timeline").press("End");
+  await see(page, ".caption", /^Node 1 crashed, and the others elected node/);
+
+  // Hold back a request, as if the worker took long over it.
+  await page.evaluate(`{
+    const { postMessage } = Worker.prototype;
+    Worker.prototype.postMessage = function (data) { globalThis.finish = () => postMessage.call(this, data); };
+  }`);
+  await button(page, "Restart").click();
+  await see(page, "[role=status]", "Replaying");
+  await checkScreens(page, "slow-replay");
+  await page.evaluate("finish()");
+  await see(page, ".caption", "You have taken over");
+  assertEquals(await page.getByText("Replaying").count(), 0);
+
   await open("do=100+crash+1&t=2000");
   await see(page, ".caption", "You have taken over");
   await open("do=592+partition+1&do=593+put+1+x+1&t=593");
@@ -323,6 +367,40 @@ playgroundTest("the guide stays true whatever the user does", async (page, open)
   await open("");
   await see(page, "[role=alert]", "could not be downloaded");
 });
+
+playgroundTest(
+  "the arrow keys step after a choice with the mouse, and a phone shows the rings",
+  async (page, open) => {
+    await open("t=1000");
+    for (const [label, value] of [["Bug", "votes-twice"], ["Speed", "0.1"]] as const) {
+      const list = page.getByLabel(label, { exact: true });
+      await list.click();
+      await page.keyboard.press("Escape"); // closes the options, and leaves the focus as a choice does
+      await list.selectOption(value);
+      await see(page, ".rule", "Broken rule");
+      const time = await page.locator(".clock").innerText();
+      await page.keyboard.press("ArrowRight");
+      await page.locator(".clock", { hasNotText: time }).waitFor();
+      assertEquals(await list.inputValue(), value);
+    }
+    for (const key of ["Shift+Tab", "Tab", "ArrowRight"]) await page.keyboard.press(key);
+    assertEquals(await page.getByLabel("Speed").inputValue(), "0.25");
+
+    for (const [width, height] of [[390, 720], [375, 667]] as const) {
+      await page.setViewportSize({ width, height });
+      await open("t=1000");
+      await button(page, "Isolate the leader").click();
+      await see(page, ".caption", "Press “Put”");
+      assert(await isInView(button(page, "Put")));
+      await button(page, "Put").click();
+      await see(page, ".caption", "pending request");
+      await page.getByLabel("Timeline").fill("1100");
+      await see(page, ".caption", "Watch the election timers");
+      await saveScreenshot(page, `playground-phone-rings-${width}`, false);
+      assert(await isInView(page.locator(".cluster")), `${width}`);
+    }
+  },
+);
 
 playgroundTest(
   "the keyboard plays and steps through every caption, and a phone shows its subject",

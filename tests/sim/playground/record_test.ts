@@ -23,6 +23,9 @@ const findViolation = ({ violations }: Run, name?: string) =>
   violations.find(({ invariant }) => invariant === name);
 const frameAt = ({ frames }: Run, ms: number) => frames.findLast(({ atMs }) => atMs <= ms) as Frame;
 const nodeAt = (run: Run, ms: number, id: number) => frameAt(run, ms).nodes[id - 1];
+const leaderAt = (run: Run, ms: number) =>
+  frameAt(run, ms).nodes.filter(({ role }) => role === "leader")
+    .sort((a, b) => b.currentTerm - a.currentTerm)[0]?.id ?? 0;
 
 /** In the sandbox, node 1 leads well before 1,000 ms. */
 function play(...commands: string[]): Run {
@@ -112,6 +115,104 @@ slowTest("a violation is traced to the decision that caused it, not to the lates
     "linearizability",
   );
   assertEquals([rule, atMs < 1_200], ["quorumIndex", true]);
+});
+
+slowTest("a second bug is blamed only for its own harm, whatever the timing", () => {
+  for (const second of ["reads-without-quorum", "no-consistency-check"]) {
+    for (let ms = 700; ms < 1_300; ms += 53) {
+      const commands = [
+        `${ms} bug commits-on-one`,
+        `${ms + 1} partition 1`,
+        `${ms + 2} put 1 x 1`,
+        `${ms + 33} bug ${second}`,
+        `${ms + 34} get 1 x`,
+      ];
+      commands.push(`${ms + 1_100} partition ${leaderAt(play(...commands), ms + 1_100)}`);
+      const fragment = commands.map((command) => `do=${command}`).join("&");
+      const [rule, atMs] = blame(fragment, "leader-completeness");
+      assertEquals([rule, Math.floor(atMs)], ["quorumIndex", ms + 32], fragment);
+      if (second === "no-consistency-check") assertEquals(blame(fragment, "log-matching")[0], "prevMatches");
+    }
+  }
+});
+
+slowTest("the first ten minutes stop at the user's put twice, whatever the timing", () => {
+  for (let step = 0; step < 20; step++) {
+    const commands = [`${899 + 17 * step} partition 1`, `${900 + 17 * step} put 1 x 1`];
+    const retried = play(...commands);
+    const okMs = retried.frames.find(({ operations }) => operations[0]?.hasSucceeded)?.atMs ?? NaN;
+    const ms = Math.ceil(okMs) + 100 + 130 * (step % 7);
+    const leader = leaderAt(retried, ms);
+    commands.push(
+      `${ms} bug commits-on-one`,
+      `${ms + 74} partition ${leader}`,
+      `${ms + 75} put ${leader} x 2`,
+    );
+    const run = play(...commands);
+    const stops = run.violations.slice(0, 2).map(({ invariant, atMs, text }) => {
+      const index = Number(text.match(/entry (\d+)/)?.[1]);
+      return [invariant, nodeAt(run, atMs, leader)?.log[index - 1]?.label];
+    });
+    assertEquals(stops, [["committed-on-quorum", "x=2"], ["leader-completeness", "x=2"]], `${commands}`);
+  }
+});
+
+/** Runs commands after a lesson's script. One such as "+200" waits for that many milliseconds. */
+function takeTurn(lesson: string, ...commands: string[]): Run {
+  const link = new URLSearchParams({ lesson });
+  let ms = Math.ceil(recordLesson(link, 0).endMs);
+  for (const command of commands) {
+    if (command.startsWith("+")) ms += Number(command);
+    else link.append("do", `${ms++} ${command}`);
+  }
+  return recordLesson(link, ms + 10_000);
+}
+
+function assertReviews({ reviews }: Run, ...expected: string[]): void {
+  assertEquals(
+    reviews.map(({ text }, at) => text.includes(expected[at] ?? "?") ? expected[at] : text),
+    expected,
+  );
+}
+
+Deno.test("each task of the tour has a review", () => {
+  for (const { name, review } of TOUR) {
+    const { captions, reviews } = takeTurn(name, "heal");
+    assertEquals([review !== undefined, reviews], [captions.at(-1)?.text.includes("Your turn"), []], name);
+  }
+});
+
+slowTest("a task that the user has done is reviewed by what came of it", () => {
+  assertReviews(takeTurn("election", "crash 1"), "Node 1 is down", "elected node");
+  assertReviews(takeTurn("election", "crash 2"));
+  assertReviews(recordLesson(new URLSearchParams("lesson=election&do=400+crash+1"), 3_000));
+
+  const minority = ["crash 2", "crash 3", "crash 4", "put 1 x 1"];
+  assertReviews(takeTurn("replication", ...minority), "cannot be committed", "gave up");
+  assertReviews(
+    takeTurn("replication", ...minority, "+200", "restart 2"),
+    "cannot be committed",
+    "running again. Press",
+    "was committed",
+  );
+  assertReviews(takeTurn("replication", ...minority.slice(1)));
+
+  const slow = takeTurn("slow-disk", "restore-disk 2", "restore-disk 3", "slow-disk 1", "+500", "put 1 x 3");
+  assertReviews(slow, "whether the put waits", "need not wait");
+  const leader = nodeAt(slow, slow.reviews[1]?.atMs ?? 0, 1);
+  assert(leader && leader.durableIndex < leader.commitIndex);
+  assertReviews(takeTurn("slow-disk", "slow-disk 1", "put 1 x 3"));
+
+  const undisturbed = takeTurn("retry", "put 1 x 1");
+  assertReviews(undisturbed);
+  const putMs = Math.ceil(undisturbed.captions.at(-1)?.atMs ?? 0);
+  for (const [name, outcome] of [["Put reply", "in the log again"], ["Put", "in the log once"]] as const) {
+    const message = undisturbed.frames.flatMap(({ messages }) => messages)
+      .find((message) => message.name === name && message.departMs > putMs);
+    assert(message, name);
+    const wait = `+${Math.ceil(message.departMs) - putMs}`;
+    assertReviews(takeTurn("retry", "put 1 x 1", wait, `drop ${message.id}`), "is lost", outcome);
+  }
 });
 
 Deno.test("every lost write is reported", () => {
