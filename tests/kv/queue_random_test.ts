@@ -3,7 +3,7 @@
  * each, all that the store reports must agree with a plain list of the jobs.
  */
 import { assert, assertEquals } from "@std/assert";
-import { SUSPECT_LAPSES } from "../../packraft/mod.ts";
+import { LEVEL_0_3_0, SUSPECT_LAPSES } from "../../packraft/mod.ts";
 import {
   decodeControls,
   encodeConfiguration,
@@ -19,6 +19,7 @@ import { slowTest } from "../support/slow.ts";
 
 const TENANTS = [undefined, "a", "b\0"];
 const GROUPS = [undefined, "g", "h"];
+const NEW_ACTIONS = ["debounce", "update", "configureTenant", "pause", "purge", "reload"];
 
 interface Job {
   readonly id: string;
@@ -35,7 +36,11 @@ class Run {
   #jobs: Job[] = [];
   #held: ClaimedJob[] = [];
 
+  /** Level 1 has no tenants, and none of `NEW_ACTIONS`. */
+  featureLevel = 1;
+
   constructor(seed: number) {
+    this.store.machine.getFeatureLevel = () => this.featureLevel;
     this.#random = new Random(seed, "commands");
   }
 
@@ -65,7 +70,8 @@ class Run {
   async step(): Promise<void> {
     const { store } = this;
     const { queue } = store;
-    const [tenant, group] = [this.#pick(TENANTS), this.#pick(GROUPS)];
+    const isOld = this.featureLevel < LEVEL_0_3_0;
+    const [tenant, group] = [isOld ? undefined : this.#pick(TENANTS), this.#pick(GROUPS)];
     const scope = tenant === undefined ? queue : queue.forTenant(tenant);
     const limit = () => this.#pick([null, null, 1, 3]);
     const rateLimit = () => this.#pick([null, null, { max: 4, windowMs: 50 }]);
@@ -101,8 +107,7 @@ class Run {
       configure: () =>
         queue.configure(encodeConfiguration({
           groupConcurrency: this.#pick([1, 1, 3]),
-          tenantConcurrency: limit(),
-          tenantRateLimit: rateLimit(),
+          ...!isOld && { tenantConcurrency: limit(), tenantRateLimit: rateLimit() },
         })),
       configureTenant: () =>
         tenant === undefined ? undefined : scope.configure(
@@ -114,7 +119,9 @@ class Run {
         store.follower.restore(Array.from(store.machine.snapshot(), (page) => page.slice()));
       },
     };
-    const name = this.#pick([...Object.keys(actions), "purge"]);
+    const name = this.#pick(
+      [...Object.keys(actions), "purge"].filter((name) => !isOld || !NEW_ACTIONS.includes(name)),
+    );
     const firstNewId = formatMessageId({ version: store.index + 1, position: 0 });
     let survivors = this.#jobs;
     if (name === "purge") {
@@ -193,7 +200,7 @@ class Run {
       const job = this.#jobs.find(({ id }) => id === formatMessageId(claimed[0]!.record.id));
       assert(job && canStart(job, this.#jobs, held), `started ${JSON.stringify(job)}`);
     }
-    if (claimed.length > 0 || store.hasSweep) return;
+    if (claimed.length > 0 || store.hasSweep || this.featureLevel < LEVEL_0_3_0) return;
     // A limit that time has lifted takes effect with the expiry of its key.
     if (store.machine.nextDeadline !== undefined && store.machine.nextDeadline.elapsedMs <= store.timeMs) {
       return;
@@ -233,7 +240,10 @@ function countStartable(group: readonly Job[], limit: number): number {
 for (let seed = 1; seed <= Number(Deno.args[0] ?? 4); seed++) {
   slowTest(`a queue agrees with a list of its jobs on random commands, seed ${seed}`, async () => {
     const run = new Run(seed);
-    for (let count = 0; count < 400; count++) await run.step();
+    for (let count = 0; count < 400; count++) {
+      if (count === 80) run.featureLevel = LEVEL_0_3_0;
+      await run.step();
+    }
     await run.clear();
   });
 }
