@@ -3,10 +3,8 @@
  *
  * @module
  */
-import { decodeMembership, KEY_VALUE_NAME, type Membership, splitBatch } from "../../../../packraft/mod.ts";
-import { decodeCommand, formatStoreCommand, isSingleWrite } from "../../../kv/mod.ts";
+import { splitBatch } from "../../../../packraft/mod.ts";
 import { formatMembership } from "../../../observability/console/mod.ts";
-import { LoggedCommand } from "../../../state_machine/mod.ts";
 import {
   inspectDirectory,
   type InspectedRecord,
@@ -17,9 +15,9 @@ import { flag, option } from "../../arguments.ts";
 import { defineCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { bytesToJson, toJsonValue } from "../../formats/json.ts";
-import { escapeBytes } from "../../formats/render.ts";
 import { integer } from "../../values.ts";
 import { withDirectory } from "./data_directory_argument.ts";
+import { decodeWrite, getMachineName, truncate, tryDecodeMembership } from "./log_entries.ts";
 import { withReadProgress } from "./read_progress.ts";
 import { formatSize } from "../../../text/mod.ts";
 
@@ -31,9 +29,6 @@ interface Range {
   readonly from: number;
   readonly to: number;
 }
-
-/** The number of bytes of a key or value that text output shows. The rest is truncated. */
-const MAX_SHOWN_BYTES = 60;
 
 const UNVERIFIED_LABELS = {
   rolledBack: "restored from a copy (detected by the leader)",
@@ -159,11 +154,6 @@ function unreadable({ data }: Entry): string {
   return `${data.length} B that this version cannot decode`;
 }
 
-function truncate(bytes: Uint8Array): string {
-  const text = escapeBytes(bytes.subarray(0, MAX_SHOWN_BYTES));
-  return bytes.length > MAX_SHOWN_BYTES ? `${text}… (${bytes.length} B)` : text;
-}
-
 function formatUse(use: InspectedSegment["use"]): string {
   return {
     used: "",
@@ -264,43 +254,6 @@ function isShown(record: InspectedRecord, { from, to }: Range): boolean {
   if (record.kind !== "record" || record.content.type !== "entry") return true;
   const { index } = record.content.entry;
   return index >= from && index <= to;
-}
-
-function tryDecodeMembership({ data }: Entry): Membership | undefined {
-  return tryDecode(() => decodeMembership(data));
-}
-
-function getMachineName({ owner }: Inspection): string {
-  return owner?.machineName ?? "";
-}
-
-type Write = Omit<ReturnType<typeof decodeCommand>, "kind"> & { readonly kind: "put" | "delete" | "command" };
-
-/**
- * Decodes the client write in a log entry, or returns undefined if the entry is not a command or cannot be
- * decoded. For commands other than put and delete, `key` is empty and `value` holds the whole command:
- * formatted as text for the key-value store, raw for a custom state machine.
- */
-function decodeWrite(entry: Entry, machine: string): Write | undefined {
-  if (entry.kind !== "command") return undefined;
-  return tryDecode(() => {
-    const { clientId, sequence, acknowledgedUpTo, principal, command } = new LoggedCommand(entry);
-    const isKeyValue = machine === KEY_VALUE_NAME;
-    if (isKeyValue && isSingleWrite(command)) return decodeCommand(entry.data);
-    const text = isKeyValue ? formatStoreCommand(command, truncate) : undefined;
-    if (isKeyValue && text === undefined) return undefined;
-    const value = text === undefined ? command : new TextEncoder().encode(text);
-    return { kind: "command", clientId, sequence, acknowledgedUpTo, principal, key: new Uint8Array(), value };
-  });
-}
-
-/** Returns the result of `read`, or undefined if it throws because this version cannot decode the entry. */
-function tryDecode<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }
 
 function basename(path: string): string {

@@ -192,3 +192,15 @@ directoryTest("check fails for directory permissions that startup would reject",
   assertEquals(damaged.exitCode, 5);
   golden("check-mode-and-corrupt", normalize(damaged.out, path));
 });
+
+directoryTest("check reports the entries that log cannot decode, and exits with 10", async (path) => {
+  append(path, { index: 32, term: 2, kind: "command", data: Uint8Array.of(0xff) });
+  append(path, { index: 33, term: 2, kind: "command", data: Uint8Array.of(0xff) });
+  assertStringIncludes(
+    (await run("log", path)).out,
+    "entry 32 of term 2: 1 B that this version cannot decode",
+  );
+  const { exitCode, out } = await run("check", path);
+  assertEquals(exitCode, 10);
+  assertStringIncludes(out, "cannot decode 2 log entries, starting at index 32");
+});
