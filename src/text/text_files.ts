@@ -43,6 +43,8 @@ export function hasUtf16Mark(bytes: Uint8Array): boolean {
 /** Decodes a file that arrives in chunks. */
 export class TextFileDecoder {
   #decoder: TextDecoder | undefined;
+  /** Decodes each chunk ahead of `#decoder`, which would lose its state if it failed. */
+  #validator: TextDecoder | undefined;
   /** The first byte, while it is the only one. */
   #start: Uint8Array = new Uint8Array();
   #line = 1;
@@ -62,15 +64,25 @@ export class TextFileDecoder {
       if (chunk !== undefined && isUndecided) return void (this.#start = bytes.slice());
       this.#decoder = new TextDecoder(getBOMEncoding(bytes) ?? "utf-8", { fatal: true });
     }
-    // Decode line by line, because TextDecoder does not say where it failed.
+    // Decode an invalid chunk line by line, because TextDecoder does not say where it failed.
+    const isValid = this.#isValid(this.#decoder.encoding, bytes);
     const newlineBytes = this.#decoder.encoding === "utf-16le" ? 2 : 1;
     for (let from = 0; from < bytes.length;) {
-      const newline = bytes.indexOf(NEWLINE, from);
+      const newline = isValid ? -1 : bytes.indexOf(NEWLINE, from);
       const end = newline < 0 ? bytes.length : newline + newlineBytes;
       yield this.#decodePiece(this.#decoder, bytes.subarray(from, end));
       from = end;
     }
     if (chunk === undefined) yield this.#decodePiece(this.#decoder);
+  }
+
+  #isValid(encoding: string, bytes: Uint8Array): boolean {
+    this.#validator ??= new TextDecoder(encoding, { fatal: true });
+    try {
+      return !this.#validator.decode(bytes, { stream: true }).includes("\0");
+    } catch {
+      return false;
+    }
   }
 
   #decodePiece(decoder: TextDecoder, bytes?: Uint8Array): string {

@@ -1,5 +1,5 @@
 /** Scripts, transactions and secret files as people save them. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertLess, assertMatch } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
 import { readPrivateText } from "../../src/platform/mod.ts";
 import { loadCredentials } from "../../src/cli/commands/client/credentials.ts";
@@ -82,6 +82,15 @@ testOnLoopback("set refuses a comment, but stores a value with a #", async () =>
     await pipe(cluster, "client", `set a ${value}`);
     assertEquals((await client.get("a"))?.text, value);
   }
+});
+
+testOnLoopback("set does not take quadratic time on repeated words", async () => {
+  await using cluster = new StoreCluster();
+  const startUs = process.cpuUsage().user;
+  // The comment is found after the value's position, and keeps the line from being sent.
+  const { err } = await pipe(cluster, "client", `set a ${"0 ".repeat(100_000)}# comment --db shop`);
+  assertLess(process.cpuUsage().user - startUs, 5_000_000);
+  assertMatch(err, /# would be stored/);
 });
 
 testOnLoopback("no line after an unclosed quote runs", async () => {

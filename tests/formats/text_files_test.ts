@@ -29,3 +29,8 @@ Deno.test("any other encoding is refused with its line", () => {
     assertThrows(() => decodeTextFile(bytes), TextEncodingError, message);
   }
 });
+
+Deno.test("a valid chunk is decoded in one piece, since a piece per line makes short lines slow", () => {
+  const text = "{\n\n\n";
+  assertEquals([...new TextFileDecoder().decode(new TextEncoder().encode(text))], [text]);
+});

@@ -217,7 +217,10 @@ function keepTypedValue(invocation: Invocation, line: string, typed: readonly Wo
     requireClearQuotes(line, typed);
     return invocation;
   }
-  const first = typed.findLastIndex((_, at) => parts.every((part, i) => typed[at + i]?.text === part));
+  // Try only the few positions that leave room for the value. Trying all is quadratic if its words repeat.
+  const first = typed.findLastIndex((_, at) =>
+    at + parts.length <= typed.length && parts.every((part, i) => typed[at + i]!.text === part)
+  );
   if (first < 0) {
     throw new UsageError("an option is inside the value; move it to the end, or quote the value");
   }
