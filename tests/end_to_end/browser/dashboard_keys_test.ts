@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Page } from "playwright-core";
 import { MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
-import { type Client, connect } from "../../../src/client/mod.ts";
+import { type Client, connect, encodeV8 } from "../../../src/client/mod.ts";
 import { ApiCluster, TOKENS } from "../../support/api/api_cluster.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
@@ -104,6 +104,21 @@ keysTest("an edit keeps the key's lease or expiry, unless the operator changes i
   await page.getByLabel("TTL").fill("");
   await confirm(page, "Save");
   assertEquals([(await client.get("key"))?.text, (await client.get("key"))?.ttlMs], ["7th", undefined]);
+});
+
+keysTest("a value that JSON would change can only get a new expiry", async (page, client) => {
+  const [shop, data] = [client.database("shop"), { name: "ada", cc: undefined, balance: -0 }];
+  await shop.put("key", data);
+  await open(page, `db=shop&key=${encodeURIComponent('["key"]')}`);
+  await edit(page, shop, "key", '{"name":"bob","balance":0}');
+  await press(page, "Save");
+  await waitForAlert(page, "saving it as JSON would change");
+  await checkScreens(page, "edit-lossy");
+  await page.locator("textarea").fill(JSON.stringify(data, null, 2));
+  await page.getByLabel("TTL").fill("600");
+  await confirm(page, "Save");
+  const saved = await shop.get("key");
+  assertEquals([saved?.value, saved?.ttlMs !== undefined], [encodeV8(data), true]);
 });
 
 keysTest("a key that vanishes during an edit gets the expiry that it last had", async (page, client) => {

@@ -35,6 +35,8 @@ import { ActionDialog, field } from "./widgets.js";
 /** The longest TTL that a node accepts: 3,650 days. */
 const MAX_TTL_SECONDS = 315_360_000;
 
+const LOSSY = "has undefined, -0 or a shared object, which saving it as JSON would change";
+
 /** @param {Event} event */
 const readInput = (event) => /** @type {HTMLInputElement} */ (event.target).value;
 
@@ -298,6 +300,7 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
   const [initial] = useState(() => entry && toEditable(entry));
   const [chosenType, setType] = useState(initial?.type);
   const type = chosenType ?? (hasPlainKeys(db) ? "Text (UTF-8 bytes)" : "JSON");
+  const isLossy = entry?.lossy === true && type === "JSON";
   /** @param {Record<string, string>} fields */
   const run = async ({ text = "" }) => {
     const keyInUrl = entry ? toParameter(key) : newKey.checkKey();
@@ -306,6 +309,7 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
     if (text && text === initial?.text && type.includes("hex") !== initial.type.includes("hex")) {
       throw new Error(`the type does not convert the text; rewrite it, or choose ${initial.type} again`);
     }
+    if (isLossy && !isUnedited) throw new Error(`this value ${LOSSY}; edit it from a JavaScript program`);
     const value = isUnedited ? toUpload(entry) : VALUE_TYPES[type](text, db);
     if (await commit(db, key, { ...value, ...expiry }, keyInUrl) !== "done") return undefined;
     if (!entry) location.hash = formatLink({ db, key, prefix: findFolder(app, db, key) });
@@ -318,6 +322,7 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
     ActionDialog,
     { app, run, title, label, destructive: label !== "Save" },
     !entry && newKey.fields,
+    isLossy && h("p", { class: "notice" }, `Only the expiry can be edited: this value ${LOSSY}.`),
     h(
       "label",
       { class: "field" },

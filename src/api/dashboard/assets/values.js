@@ -157,6 +157,7 @@ export function Value({ entry }) {
         "small",
         null,
         entry.preview === undefined ? type : "Deno KV value (preview)",
+        entry.lossy && ", not exact",
         text === "" && ", empty",
         isTruncated && `, first ${count(shown.length)} of ${count(text.length)} characters`,
       ),
