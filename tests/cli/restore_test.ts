@@ -195,6 +195,23 @@ testOnLoopback("import carries over queued messages, and counts what it skips", 
   assertEquals((await kv.get(["failed"])).value, "fails");
 });
 
+testOnLoopback("a repeated import adds only the messages that are not in the queue", async () => {
+  await using node = await startCluster();
+  const path = `${node.folder}/kv.sqlite`;
+  const enqueue = async (count: number) => {
+    using old = await Deno.openKv(path);
+    const operation = old.atomic().set(["key"], 1);
+    for (let i = 0; i < count; i++) operation.enqueue("the same text");
+    await operation.commit();
+  };
+  await enqueue(70);
+  assertEquals((await node.cli(["import", path])).out, "imported 1 key and 70 queued messages\n");
+  await enqueue(1);
+  const { out } = await node.cli(["import", path]);
+  assertEquals(out, "imported 1 key and 1 queued message, skipped 70 already in the queue\n");
+  assertEquals((await node.store.database().queue("default").stats()).ready, 71);
+});
+
 testOnLoopback("export warns if it omits queued messages", async () => {
   await using node = await startCluster();
   await node.store.database("jobs").queue().enqueue("later", { delayMs: 86_400_000 });

@@ -8,6 +8,7 @@ import {
   formatVersionstamp,
   MAX_ADVANCED_VERSION,
   MAX_COMMAND_BYTES,
+  MAX_DEDUPLICATED_ENQUEUES,
   MAX_MUTATIONS,
   type Mutation,
   MUTATION_DEFAULTS,
@@ -102,7 +103,8 @@ export class Batch {
 
   async #addMutation(database: string, mutation: Mutation): Promise<void> {
     const bytes = mutation.key.length + mutation.value.length + ENTRY_OVERHEAD_BYTES;
-    const isFull = this.#pending.length === MAX_MUTATIONS || this.#bytes + bytes > BATCH_BYTES;
+    const maxCount = mutation.kind === "enqueue" ? MAX_DEDUPLICATED_ENQUEUES : MAX_MUTATIONS;
+    const isFull = this.#pending.length >= maxCount || this.#bytes + bytes > BATCH_BYTES;
     if (this.#pending.length > 0 && (database !== this.#database || isFull)) await this.flush();
     this.#database = database;
     this.#pending.push(mutation);
@@ -115,7 +117,7 @@ export class Batch {
     this.#bytes = 0;
     await this.#advanceVersion();
     if (mutations.length === 0) return;
-    const { result } = await this.#context.calls.write({
+    const { result, duplicates = [] } = await this.#context.calls.write({
       database: this.#database,
       checks: [],
       mutations,
@@ -123,7 +125,8 @@ export class Batch {
     if (result.status !== "done") throw toRejectedError(result);
     const keyCount = mutations.filter(({ kind }) => kind === "set").length;
     this.count += keyCount;
-    this.messageCount += mutations.length - keyCount;
+    this.messageCount += mutations.length - keyCount - duplicates.length;
+    if (duplicates.length > 0) this.skip("already in the queue", duplicates.length);
     this.#progress.update(this.#progress.done + keyCount, "keys imported");
   }
 
@@ -156,8 +159,8 @@ export class Batch {
     this.warning = `versions were not advanced, so ${risk}: ${reason}`;
   }
 
-  skip(label: string): void {
-    this.skipped.set(label, (this.skipped.get(label) ?? 0) + 1);
+  skip(label: string, count = 1): void {
+    this.skipped.set(label, (this.skipped.get(label) ?? 0) + count);
   }
 }
 
