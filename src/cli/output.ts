@@ -71,6 +71,11 @@ export const IRREVERSIBLE = "This cannot be undone.";
 /** Approximate size of each write, in characters. The full output may exceed the maximum string length. */
 const CHUNK_LENGTH = 64 * 1024;
 
+/** The warning for a file with stored data whose mode could not be changed, as when another user owns it. */
+export function formatPrivacyWarning(file: string): string {
+  return `warning: this user cannot make ${file} private; have its owner run chmod 600 on it`;
+}
+
 export function createOutput(io: CliIo, args: Readonly<Record<string, unknown>>): Output {
   return {
     io,

@@ -65,6 +65,10 @@ export class PromptIo implements CliIo {
     if (!this.#isClosed) this.#io.save(path, bytes);
   }
 
+  protectOutput(path?: string): boolean {
+    return this.#io.protectOutput?.(path) !== false;
+  }
+
   get useColour(): boolean {
     return this.#io.useColour;
   }

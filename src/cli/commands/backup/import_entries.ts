@@ -29,6 +29,7 @@ const METADATA_FIELDS = [
   "mod_revision",
   "write_count",
   "lossy",
+  "read_at",
 ];
 /** Names of fields that would change a key's lifetime or database, with the field that was probably meant. */
 const CORRECTIONS: readonly (readonly [RegExp, string])[] = [
@@ -135,13 +136,34 @@ export function parseEntry(
     throw new UsageError(`${location}: expires_at and ttl_ms are mutually exclusive`);
   }
   const value = dumped?.value ?? runToEnd(valueFromJson(entry, defaultEncoding(database), location));
-  // If the exporting host's clock was ahead, the TTL must not grow.
-  const ageMs = Math.max(0, Date.now() - (header?.exportedAtMs ?? Infinity));
   return {
     database,
     key,
     value,
-    expiry: expiry.ttlMs === undefined ? expiry : { ttlMs: expiry.ttlMs - ageMs },
+    expiry: expiry.ttlMs === undefined
+      ? expiry
+      : { ttlMs: expiry.ttlMs - findAgeMs(entry, header, location) },
     version: dumped?.version ?? version,
   };
+}
+
+/**
+ * Returns how much of an entry's TTL has passed since it was read. The TTL of a handwritten entry, which has
+ * no version, starts now. So does one in an export of 0.1.0.
+ */
+function findAgeMs(
+  { read_at: readAt, version }: JsonObject,
+  header: Header | undefined,
+  location: string,
+): number {
+  const readAtMs = readAt === undefined || readAt === null
+    ? header?.exportedAtMs
+    : parseTimestamp(readAt, `${location}: read_at`).getTime();
+  // If the reading host's clock was ahead, the TTL must not grow.
+  if (readAtMs !== undefined) return Math.max(0, Date.now() - readAtMs);
+  if (header !== undefined || !version) return 0;
+  throw new UsageError(
+    `${location}: the key may have expired, since its ttl_ms has no start; list or export it again, ` +
+      'or add the time of the listing, as in "read_at":"2030-01-31T12:00:00Z"',
+  );
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { IRREVERSIBLE, type Output } from "../../output.ts";
+import { formatPrivacyWarning, IRREVERSIBLE, type Output } from "../../output.ts";
 import { type CliIo, IoError, writeAllSync } from "../../terminal/io.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
 import { formatSize } from "../../../text/mod.ts";
@@ -44,9 +44,9 @@ export function parseOutputPath(word = "-"): string {
  * file. A regular file is written under a temporary name and then renamed. Follows symlinks and writes
  * directly to pipes and devices, because a rename would replace them.
  */
-export async function openOutput(requestedPath: string, { io, confirm }: Output): Promise<FileOutput> {
+export async function openOutput(requestedPath: string, { io, confirm, print }: Output): Promise<FileOutput> {
   if (requestedPath === "-") {
-    io.protectOutput?.();
+    if (io.protectOutput?.() === false) print({ note: formatPrivacyWarning("the output file") });
     return { write: (data) => io.out(data), finish() {}, [Symbol.dispose]() {} };
   }
   const path = await Deno.realPath(requestedPath).catch(() => requestedPath);

@@ -197,3 +197,34 @@ testOnLoopback("list --json marks lossy JSON, and importing it changes no value"
     assertStringIncludes(err, "line 1: json and v8 are different values");
   }
 });
+
+testOnLoopback("TTLs count from a listing, and one without a time is refused", async () => {
+  await using cluster = new StoreCluster();
+  await using client = await connect(cluster.addresses);
+  const startMs = Date.now();
+  await client.put("reset", "secret", { ttlMs: 3_600_000 });
+  const [entry] = JSON.parse((await pipe(cluster, "", "list", "--json")).out);
+  assert(Date.parse(entry.read_at) >= startMs && Date.parse(entry.read_at) <= Date.now());
+  const [header, line] = (await pipe(cluster, "", "export")).out.split("\n", 2).map((line) =>
+    JSON.parse(line)
+  );
+  assertEquals(line.read_at, header.export.exported_at);
+  await client.delete("reset");
+  const importAs = (fields: object) => pipe(cluster, JSON.stringify({ ...entry, ...fields }), "import");
+  const { out } = await importAs({ read_at: new Date(startMs - 3_600_000) });
+  assertEquals(out, "imported 0 keys, skipped 1 already expired\n");
+  assertMatch((await importAs({ read_at: undefined })).err, /line 1: the key may have expired/);
+  assertEquals(await client.get("reset"), undefined);
+  assertEquals((await importAs({})).out, "imported 1 key\n");
+  assertEquals((await importAs({ read_at: undefined, version: undefined })).out, "imported 1 key\n");
+});
+
+testOnLoopback("a command that cannot make its output file private says so", async () => {
+  await using cluster = new StoreCluster();
+  await pipe(cluster, "", "put", "a", "secret");
+  for (const command of [["export"], ["get", "a", "--out", "file"]]) {
+    const io = { protectOutput: () => false };
+    const { err } = await runWith(io, ...command, "--server", cluster.addresses[0]!, "--timeout", "20s");
+    assertMatch(err, /warning: this user cannot make .*file private/);
+  }
+});

@@ -108,7 +108,7 @@ function client(server: FakeServer, ...args: string[]): Promise<Captured> {
 }
 
 const NO_FIELDS =
-  '"create_revision":null,"mod_revision":null,"write_count":null,"ttl_ms":null,"expires_at":null,"lease":null';
+  '"create_revision":null,"mod_revision":null,"write_count":null,"ttl_ms":null,"expires_at":null,"lease":null,"read_at":null';
 const FOUND = `"version":"00000000000000000000",${NO_FIELDS}`;
 
 /** Output that scripts depend on. */
