@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { ByteReader, type ClientRequest, KEY } from "../../packraft/mod.ts";
+import { ByteReader, type ClientRequest, KEY, type KeyRange } from "../../packraft/mod.ts";
 import {
   findDatabase,
   findQueryType,
@@ -45,7 +45,14 @@ const REQUIRED_ROLES: Readonly<Record<ClientRequest["type"], Role>> = {
 /** Why a request is rejected: the role is too low, or a key is outside the identity's scopes. */
 export type MissingPermission =
   | { readonly kind: "role"; readonly needed: Role }
-  | { readonly kind: "scope" };
+  | { readonly kind: "scope"; readonly denied?: DeniedKeys | undefined };
+
+/** A key or lock that is outside an identity's scopes, or the start of a range that no scope covers. */
+export interface DeniedKeys {
+  readonly kind: "key" | "lock" | "range";
+  readonly database: string;
+  readonly key: Uint8Array;
+}
 
 /** Returns the minimum role for a request. The audit log also uses it, to recognize admin actions. */
 export function getRequiredRole(request: ClientRequest, isKeyValueStore: boolean): Role {
@@ -63,25 +70,47 @@ export function findMissingPermission(
   const needed = getRequiredRole(request, isKeyValueStore);
   if (!hasRole(identity, needed)) return { kind: "role", needed };
   if (identity.scopes === "everywhere") return undefined;
-  return coversRequest(identity, request, isKeyValueStore) ? undefined : { kind: "scope" };
+  const check = new ScopeCheck(identity);
+  return coversRequest(check, request, isKeyValueStore) ? undefined : { kind: "scope", denied: check.denied };
 }
 
-function coversRequest(identity: Identity, request: ClientRequest, isKeyValueStore: boolean): boolean {
+/** Checks the keys of one request against an identity's scopes, and remembers the last that it refused. */
+class ScopeCheck {
+  denied: DeniedKeys | undefined;
+
+  constructor(readonly identity: Identity) {}
+
+  key(database: string, key: Uint8Array, kind: "key" | "lock" = "key"): boolean {
+    return coversKey(this.identity, database, key) || this.#deny({ kind, database, key });
+  }
+
+  range(database: string, range: KeyRange): boolean {
+    return coversRange(this.identity, database, range) ||
+      this.#deny({ kind: "range", database, key: range.from });
+  }
+
+  #deny(denied: DeniedKeys): false {
+    this.denied = denied;
+    return false;
+  }
+}
+
+function coversRequest(check: ScopeCheck, request: ClientRequest, isKeyValueStore: boolean): boolean {
   switch (request.type) {
     case "GetRequest":
-      return coversKey(identity, request.database ?? "", request.key);
+      return check.key(request.database ?? "", request.key);
     case "PutRequest":
     case "DeleteRequest":
-      return coversKey(identity, "", request.key);
+      return check.key("", request.key);
     case "PutManyRequest":
-      return request.entries.every(({ key }) => coversKey(identity, "", key));
+      return request.entries.every(({ key }) => check.key("", key));
     case "BackupRequest":
       return false;
     case "SubmitRequest":
-      return isKeyValueStore && coversCommand(identity, request.command);
+      return isKeyValueStore && coversCommand(check, request.command);
     case "QueryRequest":
     case "SubscribeRequest":
-      return isKeyValueStore && coversQuery(identity, request.query);
+      return isKeyValueStore && coversQuery(check, request.query);
     case "HelloRequest":
     case "ForwardRequest":
     case "PingRequest":
@@ -97,28 +126,28 @@ function coversRequest(identity: Identity, request: ClientRequest, isKeyValueSto
   }
 }
 
-function coversCommand(identity: Identity, command: Uint8Array): boolean {
+function coversCommand(check: ScopeCheck, command: Uint8Array): boolean {
   if (command[0] !== 0) {
-    return isValidPut(command) && coversKey(identity, "", KEY.read(new ByteReader(command)));
+    return isValidPut(command) && check.key("", KEY.read(new ByteReader(command)));
   }
   const parsed = parseCommand(command);
-  return parsed?.type.keys(parsed.fields, createKeyAccess(identity, parsed.fields)) ?? false;
+  return parsed?.type.keys(parsed.fields, createKeyAccess(check, parsed.fields)) ?? false;
 }
 
-function coversQuery(identity: Identity, query: Uint8Array): boolean {
+function coversQuery(check: ScopeCheck, query: Uint8Array): boolean {
   const type = findQueryType(query);
   const fields = type && tryReadFields(type.schema, query);
-  return fields !== undefined && type!.keys(fields, createKeyAccess(identity, fields));
+  return fields !== undefined && type!.keys(fields, createKeyAccess(check, fields));
 }
 
-function createKeyAccess(identity: Identity, fields: object): KeyAccess {
+function createKeyAccess(check: ScopeCheck, fields: object): KeyAccess {
   const database = findDatabase(fields);
-  const { scopes } = identity;
+  const { scopes } = check.identity;
   return {
-    key: (key) => coversKey(identity, database, key),
-    range: (range) => coversRange(identity, database, range),
-    allKeys: () => coversRange(identity, database, ALL_KEYS),
+    key: (key) => check.key(database, key),
+    range: (range) => check.range(database, range),
+    allKeys: () => check.range(database, ALL_KEYS),
     anyKey: () => scopes === "everywhere" || scopes.some((scope) => scope.database === database),
-    lock: (lock) => coversKey(identity, lock.database, lock.name),
+    lock: (lock) => check.key(lock.database, lock.name, "lock"),
   };
 }

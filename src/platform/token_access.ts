@@ -34,13 +34,10 @@ export async function watchAccessPolicy(
   };
   let { grants, tombstones } = read();
   const access = new AccessPolicy({ grants, sha256 });
-  const update = () => {
-    const due = tombstones.filter(({ fromMs }) => fromMs <= Date.now());
-    access.replace(grants, due.map(({ credentialId }) => credentialId));
-  };
+  const update = () => access.replace(grants, tombstones);
   update();
   // Poll for expired tokens, because a timer set for the expiry time would not follow adjustments of the wall
-  // clock. A tombstone that is not due yet has the time at which its token expires.
+  // clock.
   const timer = setInterval(() => {
     const before = grants;
     grants = markExpired(before);

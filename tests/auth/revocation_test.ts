@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { AccessPolicy, addTombstones, parseTokenFile } from "../../src/auth/mod.ts";
 import { connect, RpcClient, UnauthenticatedError } from "../../src/client/mod.ts";
+import { parseCommand } from "../../src/kv/mod.ts";
 import { Revocations } from "../../src/service/requests/revocations.ts";
 import { TOKENS } from "../support/api/api_cluster.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
@@ -30,12 +31,15 @@ class Cluster extends HttpCluster {
     return this.start(node, { config: { ...this.config, tokensFile: this.tokensOf(node) }, ...hooks });
   }
 
-  /** Removes the token "shop" from one node's file. */
-  async removeShop(node: number): Promise<void> {
+  /** Removes the token "shop" from one node's file, with a tombstone that applies `from` that time. */
+  async removeShop(node: number, from?: string): Promise<void> {
     const path = this.tokensOf(node);
     const removed = parseTokenFile(Deno.readTextFileSync(path), path).filter(({ name }) => name === "shop");
     await writeTokens(`${path}.next`, TOKENS.filter(({ name }) => name !== "shop"));
-    Deno.writeTextFileSync(`${path}.next`, addTombstones(Deno.readTextFileSync(`${path}.next`), removed));
+    Deno.writeTextFileSync(
+      `${path}.next`,
+      addTombstones(Deno.readTextFileSync(`${path}.next`), removed, from),
+    );
     Deno.renameSync(`${path}.next`, path);
   }
 
@@ -136,4 +140,40 @@ Deno.test("a leader takes no write that may have been authorized without a commi
   assertEquals(revocations.checkWrite()?.code, "busy", "the inherited log may have more");
   store.lastApplied = 5;
   assertEquals([1, 2].map((count) => revocations.checkWrite(count)?.code), ["busy", undefined]);
+});
+
+Deno.test("the end of an overlap is committed by replicated time, whatever the node's clock says", () => {
+  const HOUR_MS = 3_600_000;
+  const access = new AccessPolicy({ grants: [], sha256: () => new Uint8Array() });
+  access.replace([], [{ credentialId: "old", fromMs: HOUR_MS }]);
+  const store = { revokedCredentials: new Set(), time: { timeMs: 1 } };
+  const clocks = { nowMs: 0, wallMs: 0 };
+  const sent: unknown[] = [];
+  const host = {
+    access,
+    store,
+    platform: { now: () => clocks.nowMs, wallNow: () => clocks.wallMs, randomBytes: () => new Uint8Array() },
+    writeRouter: {
+      add: (_: unknown, { command }: { command: Uint8Array }) => sent.push(parseCommand(command)?.fields),
+    },
+  };
+  const revocations = new Revocations(host as unknown as ConstructorParameters<typeof Revocations>[0]);
+  const syncAfter = (passedMs: number, wallMs: number) => {
+    Object.assign(clocks, { nowMs: clocks.nowMs + passedMs, wallMs });
+    revocations.sync();
+    return sent.splice(0);
+  };
+  assertEquals(syncAfter(0, 0), []);
+  assertEquals(syncAfter(0, 2 * HOUR_MS), [{ credentials: [] }], "it only has the time logged");
+  assertEquals(syncAfter(59_000, 2 * HOUR_MS), []);
+  assertEquals(syncAfter(1_000, 2 * HOUR_MS), [{ credentials: [] }]);
+  store.time.timeMs = HOUR_MS;
+  assertEquals(syncAfter(2_000, 0), [{ credentials: ["old"] }]);
+});
+
+testOnProcesses("an idle cluster commits the end of an overlap that one follower knows of", async () => {
+  await using cluster = await Cluster.start();
+  const [leader, follower] = await cluster.listNodes();
+  await cluster.removeShop(follower, new Date(Date.now() + 1_500).toISOString());
+  await cluster.untilRefused(leader);
 });

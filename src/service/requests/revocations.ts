@@ -5,6 +5,10 @@
  * revoked. A linearizable read waits for the log, so it meets the revocation first. A write does not, so the
  * leader takes it only if it was authorized by a policy with every committed revocation.
  *
+ * A revocation is permanent, so the end of an overlap is committed only once replicated time has reached it.
+ * That time stands still in an idle cluster. A node whose own clock has passed the end therefore commits an
+ * empty revocation, whose timestamp settles the matter.
+ *
  * @module
  */
 import {
@@ -24,6 +28,8 @@ import type { WriteRouter } from "./write_router.ts";
 
 /** The time between attempts to commit. They fail without a leader, and while a member runs 0.1.0. */
 const RETRY_MS = 2_000;
+/** The longest time between those empty revocations, which a node repeats while its clock is ahead. */
+const MAX_PROBE_INTERVAL_MS = 60_000;
 const NEVER_ABORTED = new AbortController().signal;
 const CATCHING_UP: ErrorResponse = {
   ...createRejection("busy", "the write cannot be authorized until the node has caught up; try again"),
@@ -32,19 +38,19 @@ const CATCHING_UP: ErrorResponse = {
 
 interface RevocationsHost {
   readonly access: AccessPolicy;
-  readonly store: Pick<ReplicatedState, "revokedCredentials" | "lastApplied">;
-  readonly platform: Pick<Platform, "now" | "randomBytes">;
+  readonly store: Pick<ReplicatedState, "revokedCredentials" | "lastApplied" | "time">;
+  readonly platform: Pick<Platform, "now" | "wallNow" | "randomBytes">;
   readonly writeRouter: Pick<WriteRouter, "add">;
   view(): Pick<RaftView, "role" | "currentTerm" | "log">;
 }
 
 export class Revocations {
   readonly #host: RevocationsHost;
-  #nextAttemptMs = -Infinity;
+  #attemptedMs = -Infinity;
 
   constructor(host: RevocationsHost) {
     this.#host = host;
-    host.access.onChange(() => this.#nextAttemptMs = -Infinity);
+    host.access.onChange(() => this.#attemptedMs = -Infinity);
     this.#updatePolicy();
   }
 
@@ -53,11 +59,17 @@ export class Revocations {
    * so that a revoked identity's connections close before that flush's responses are written to them.
    */
   sync(): void {
-    const { access, platform, writeRouter } = this.#host;
+    const { access, platform, store, writeRouter } = this.#host;
     this.#updatePolicy();
-    if (access.uncommitted.length === 0 || platform.now() < this.#nextAttemptMs) return;
-    const deadlineMs = this.#nextAttemptMs = platform.now() + RETRY_MS;
-    const credentials = access.uncommitted.slice(0, MAX_REVOKED_CREDENTIALS);
+    const [first] = access.uncommitted;
+    const { timeMs } = store.time;
+    if (first === undefined || first.fromMs > Math.max(timeMs, platform.wallNow())) return;
+    const intervalMs = Math.min(Math.max(first.fromMs - timeMs, RETRY_MS), MAX_PROBE_INTERVAL_MS);
+    if (platform.now() < this.#attemptedMs + intervalMs) return;
+    this.#attemptedMs = platform.now();
+    const deadlineMs = this.#attemptedMs + RETRY_MS;
+    const credentials = access.uncommitted.slice(0, MAX_REVOKED_CREDENTIALS)
+      .filter(({ fromMs }) => fromMs <= timeMs).map(({ credentialId }) => credentialId);
     const write = {
       type: "SubmitRequest",
       clientId: platform.randomBytes(CLIENT_ID_BYTES) as Uint8Array,
