@@ -39,6 +39,13 @@ export interface Timestamp {
   readonly timeMs: number;
   /** Time elapsed since the previous timestamp, excluding periods without a leader. */
   readonly passedMs: number;
+  /**
+   * How much later than `timeMs` it may be, in ms: no quorum's clocks have passed their sum. Absent if 0. It
+   * applies to this entry only.
+   */
+  readonly uncertaintyMs?: number;
+  /** Set in the first entry after a start from copies, which may have lost the entries that came next. */
+  readonly isResumed?: boolean;
 }
 
 const numberWriter = new ByteWriter(32);
@@ -50,7 +57,7 @@ const arena = new ByteArena();
 
 /** Returns headers with one field, whose value is the varints in `numberWriter`. */
 function takeNumbers(field: number): Uint8Array {
-  const valueBytes = numberWriter.length; // at most 16, so its varint takes one byte
+  const valueBytes = numberWriter.length; // at most 25, so its varint takes one byte
   const headers = arena.allocate(2 + valueBytes);
   headers[0] = field;
   headers[1] = valueBytes;
@@ -59,16 +66,24 @@ function takeNumbers(field: number): Uint8Array {
 }
 
 /** Encodes a timestamp as entry headers. */
-export function encodeTimestamp({ timeMs, passedMs }: Timestamp): Uint8Array {
+export function encodeTimestamp({ timeMs, passedMs, uncertaintyMs = 0, isResumed }: Timestamp): Uint8Array {
   numberWriter.reset();
   numberWriter.varint(timeMs);
   numberWriter.varint(passedMs);
+  if (uncertaintyMs > 0 || isResumed) numberWriter.varint(uncertaintyMs);
+  if (isResumed) numberWriter.varint(1);
   return takeNumbers(TIME);
 }
 
 /** Returns the timestamp in `headers`, if any. Malformed headers deterministically yield `undefined`. */
 export function decodeTimestamp(headers: Uint8Array): Timestamp | undefined {
-  return readField(headers, TIME, (reader) => ({ timeMs: reader.varint(), passedMs: reader.varint() }));
+  return readField(headers, TIME, (reader, end) => {
+    const stamp = { timeMs: reader.varint(), passedMs: reader.varint() };
+    if (reader.offset >= end) return stamp;
+    const uncertaintyMs = reader.varint();
+    const isResumed = reader.offset < end && reader.varint() === 1;
+    return { ...stamp, ...uncertaintyMs > 0 && { uncertaintyMs }, ...isResumed && { isResumed } };
+  });
 }
 
 /** A distributed tracing context, hex-encoded as in W3C Trace Context. */
@@ -196,11 +211,11 @@ export function concatHeaders(
   return headers === undefined || more === undefined ? headers ?? more : Uint8Array.of(...headers, ...more);
 }
 
-/** Decodes one field with `read`. Returns `undefined` if it is missing or too short. */
+/** Decodes one field, which ends at the offset `end`. Returns `undefined` if it is missing or too short. */
 function readField<Value>(
   headers: Uint8Array,
   wanted: number,
-  read: (reader: ByteReader) => Value,
+  read: (reader: ByteReader, end: number) => Value,
 ): Value | undefined {
   try {
     const reader = new ByteReader(headers);
@@ -209,7 +224,7 @@ function readField<Value>(
       const valueBytes = reader.varint();
       if (number === wanted) {
         const end = reader.offset + valueBytes;
-        const value = read(reader);
+        const value = read(reader, end);
         return reader.offset <= end ? value : undefined;
       }
       reader.raw(valueBytes);

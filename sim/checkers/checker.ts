@@ -288,9 +288,15 @@ export class Checker {
 
   /**
    * Called when a node has applied an entry, to check that every node applies the same entry with the same
-   * effect. `digest` is the state machine's digest after applying the entry.
+   * effect. `digest` is the state machine's digest after applying the entry, and `version` the entry's.
    */
-  onApplied(node: NodeId, entry: Entry, result: WriteResult | undefined, digest: number): void {
+  onApplied(
+    node: NodeId,
+    entry: Entry,
+    result: WriteResult | undefined,
+    digest: number,
+    version = entry.index,
+  ): void {
     const known = this.#applied[entry.index - 1];
     if (known !== undefined) {
       if (!isSameEntry(known.entry, entry)) {
@@ -311,9 +317,9 @@ export class Checker {
     this.#applied[entry.index - 1] = { entry, digest };
     if (entry.kind === "configuration") this.featureLevel = decodeMembership(entry.data).levels?.length ?? 0;
     this.times.applied(entry);
-    this.guard(() => this.store.applied(entry, result));
+    this.guard(() => this.store.applied(entry, result, version));
     if (result === undefined || result.kind === "stale" || result.kind === "early") return;
-    if (result.index !== entry.index) return; // deduplicated, not executed again
+    if (result.index !== version) return; // deduplicated, not executed again
     const command = new LoggedCommand(entry);
     const write = `${command.clientId.toHex()}/${command.sequence}`;
     const before = this.#executedAt.get(write);
@@ -327,10 +333,10 @@ export class Checker {
     this.guard(() => this.order.executed(entry.index, command.command));
     if (result.kind === "done" && checkQuotaResult(result.result) !== undefined) return;
     // Other commands never touch the keys used by stale reads.
-    if (isSingleWrite(command.command)) this.reads.recordWrite(entry.index, decodeCommand(entry.data));
+    if (isSingleWrite(command.command)) this.reads.recordWrite(version, decodeCommand(entry.data));
   }
 
-  /** A node acknowledges a client's write at `index`. */
+  /** A node acknowledges a client's write with the version `index`. */
   onAcknowledged(
     node: NodeId,
     index: number,
@@ -338,7 +344,7 @@ export class Checker {
     offset = 0,
   ): void {
     const sequence = write.sequence + offset;
-    const entry = this.appliedAt(index);
+    const entry = this.appliedAt(this.store.indexOf(index));
     const command = entry === undefined || entry.kind !== "command" ? undefined : new LoggedCommand(entry);
     if (command?.sequence === sequence && isSameBytes(command.clientId, write.clientId)) return;
     this.#report(

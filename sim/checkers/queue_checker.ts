@@ -231,7 +231,11 @@ function isChecked({ database, queue }: Pick<Consume, "database" | "queue">): bo
   return database === KEYS.database && queue.toHex() === KEYS.queue.toHex();
 }
 
-function findMessage(store: Store, id: MessageId): Pick<Job, "state" | "claim" | "isSuspect"> | undefined {
+/** Looks up a message of the checked queue. */
+export function findMessage(
+  store: Store,
+  id: MessageId,
+): Pick<Job, "state" | "claim" | "isSuspect"> | undefined {
   const { number, schema } = STORE_QUERIES.queueMessage;
   const query = new ByteWriter(64);
   query.raw(Uint8Array.of(0, number));

@@ -1,7 +1,7 @@
 /**
  * Checks the key-value store's commands, reads and watches against a model.
  *
- * Writes return their log index and reads their applied index, so the serial order across all keys is known
+ * Writes and reads return their version, which follows the log's order, so the serial order across all keys is known
  * and needs no search. Two checks remain: each result matches the model at that index, and each operation
  * observes everything acknowledged before it started.
  *
@@ -40,13 +40,14 @@ import { Violation } from "./violation.ts";
 
 /** The model's state after an entry. */
 interface ModelState {
+  readonly version: number;
   readonly entries: readonly ModelEntry[];
   readonly changes: readonly ModelChange[];
   /** The result that the real store returned. */
   readonly result: Uint8Array | undefined;
 }
 
-const INITIAL_STATE: ModelState = { entries: [], changes: [], result: undefined };
+const INITIAL_STATE: ModelState = { version: 0, entries: [], changes: [], result: undefined };
 
 export class StoreChecker {
   readonly #model = new StoreModel();
@@ -65,15 +66,15 @@ export class StoreChecker {
   readonly #quotaBytes = new Map<number, number>();
 
   /**
-   * The highest log index whose effect a client has seen in the response to a checked command or read. Watch
+   * The highest version whose effect a client has seen in the response to a checked command or read. Watch
    * events don't count. A request that starts now must observe all entries up to this index.
    */
   get acknowledgedUpTo(): number {
     return this.#acknowledgedUpTo;
   }
 
-  /** Called when an entry is first applied on any node. */
-  applied(entry: Entry, result: WriteResult | undefined): void {
+  /** Called when an entry is first applied on any node, which gives it this `version`. */
+  applied(entry: Entry, result: WriteResult | undefined, version = entry.index): void {
     const stamp = entry.headers === undefined ? undefined : decodeTimestamp(entry.headers);
     if (stamp !== undefined) {
       const backMs = this.#time.timeMs - stamp.timeMs;
@@ -83,18 +84,26 @@ export class StoreChecker {
         elapsedMs: this.#time.elapsedMs + stamp.passedMs,
       };
     }
-    this.#model.advanceTime({ index: entry.index, ...this.#time });
+    this.#model.advanceTime({ index: version, ...this.#time });
     this.#trackQuotas(entry);
-    const done = result?.kind === "done" && result.index === entry.index ? result.result : undefined;
+    const done = result?.kind === "done" && result.index === version ? result.result : undefined;
     if (done !== undefined) this.#checkResult(entry, done);
     const changes = this.#model.takeChanges();
-    this.#states[entry.index] = { entries: this.#model.entries, changes, result: done };
+    this.#states[entry.index] = { version, entries: this.#model.entries, changes, result: done };
     this.leases.check();
     this.leases.checkWrites(changes);
   }
 
-  entriesAt(index: number): readonly ModelEntry[] {
-    return (this.#states[index] ?? INITIAL_STATE).entries;
+  /** The log index of the entry with this version. They differ once a resumed cluster has skipped versions. */
+  indexOf(version: number): number {
+    const states = this.#states;
+    if (states[version]?.version === version) return version;
+    const index = states.findLastIndex((state) => state?.version <= version);
+    return index + version - states[index]!.version;
+  }
+
+  entriesAt(version: number): readonly ModelEntry[] {
+    return (this.#states[this.indexOf(version)] ?? INITIAL_STATE).entries;
   }
 
   #trackQuotas({ kind, data, headers }: Entry): void {
@@ -131,7 +140,7 @@ export class StoreChecker {
 
   /** Checks a command's response. `minIndex` is the highest acknowledged index when the request started. */
   wrote(client: number, minIndex: number, index: number, result: Uint8Array): void {
-    const actual = this.#states[index]?.result;
+    const actual = this.#states[this.indexOf(index)]?.result;
     if (index <= minIndex || actual?.toHex() !== result.toHex()) {
       throw new Violation(
         "strict-serializability",
@@ -174,8 +183,10 @@ export class StoreChecker {
       );
     }
     // The node that serves the next read may lack trailing entries that changed nothing.
-    const lastChange = this.#states.findLastIndex((state, at) => at <= index && state.changes.length > 0);
-    this.#acknowledgedUpTo = Math.max(this.#acknowledgedUpTo, lastChange);
+    const lastChange = this.#states.findLast(({ version, changes }) =>
+      version <= index && changes.length > 0
+    );
+    this.#acknowledgedUpTo = Math.max(this.#acknowledgedUpTo, lastChange?.version ?? 0);
   }
 
   /** The first entry after `after` that changed a watched key. */
@@ -183,9 +194,9 @@ export class StoreChecker {
     after: number,
     isWatched: (change: ModelChange) => boolean,
   ): { readonly index: number; readonly changes: readonly ModelChange[] } | undefined {
-    for (let index = after + 1; index < this.#states.length; index++) {
+    for (let index = this.indexOf(after) + 1; index < this.#states.length; index++) {
       const changes = this.#states[index]?.changes.filter(isWatched) ?? [];
-      if (changes.length > 0) return { index, changes };
+      if (changes.length > 0) return { index: this.#states[index]!.version, changes };
     }
   }
 }

@@ -20,10 +20,14 @@ export class TimeChecker {
   readonly #previous = new Map<NodeId, NodeTime>();
   /** By index: the latest majority clock reading in the log. */
   readonly #readingsMs: (number | undefined)[] = [];
+  /** The most by which the time from which delays count has preceded the start of the run. */
+  #maxBehindMs = 0;
 
   /** Called when an entry is applied for the first time on any node. */
   applied({ index, headers }: Pick<Entry, "index" | "headers">): void {
-    this.#readingsMs[index] = (headers && decodeTimestamp(headers)?.timeMs) || this.#readingsMs[index - 1];
+    const { timeMs, uncertaintyMs = 0 } = (headers && decodeTimestamp(headers)) ?? {};
+    this.#readingsMs[index] = timeMs || this.#readingsMs[index - 1];
+    if (timeMs) this.#maxBehindMs = Math.max(this.#maxBehindMs, SIM_EPOCH_MS - timeMs - uncertaintyMs);
   }
 
   /** Called after each step of a node. `trueMs` is the time since the run started. */
@@ -44,6 +48,14 @@ export class TimeChecker {
         `replicated time on node ${node} is ${
           formatClockOffset(timeMs - SIM_EPOCH_MS - trueMs)
         } ahead, which only one clock reports`,
+      );
+    }
+    if (this.#maxBehindMs > MAX_WALL_SKEW_MS + CLOCK_JITTER_MS) {
+      throw new Violation(
+        "time-by-majority",
+        `delays count from a time that is ${
+          formatClockOffset(this.#maxBehindMs)
+        } behind, which only one clock reports`,
       );
     }
     const aheadMs = timeMs - (this.#readingsMs[lastApplied] ?? timeMs);

@@ -562,6 +562,14 @@ class WallClockSteps {
     this.#world = world;
   }
 
+  /** Sets the clock of `node` ahead by `skewMs`, or behind if that is negative, and corrects all others. */
+  setOneWrong(node: NodeId, skewMs: number): void {
+    const { hosts, queue: { nowMs }, trace } = this.#world;
+    for (const { id, wallClock } of hosts) wallClock.synchronize(id === node ? skewMs : 0);
+    const offset = `${formatClockOffset(Math.abs(skewMs))} ${skewMs < 0 ? "behind" : "ahead"}`;
+    trace.log(nowMs, () => `node ${node} has the only wrong wall clock, which is ${offset}`, "highlight");
+  }
+
   /** Skews all clocks in one direction by random amounts: one by years, the others by under an hour. */
   set(side: "ahead" | "behind"): void {
     const { hosts, queue: { nowMs }, trace } = this.#world;

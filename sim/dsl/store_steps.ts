@@ -24,7 +24,9 @@ import { encodeQuery, toHistoryRead } from "../../src/calls/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { FlatTransaction, type RequestOp } from "../../src/service/mod.ts";
 import type { SimClient } from "../workload/client.ts";
+import { createJob } from "../workload/queue_client.ts";
 import { encodeOperation } from "../workload/store_client.ts";
+import { findMessage } from "../checkers/queue_checker.ts";
 import { decodeOutcome, WatchChecker } from "../checkers/store_checker.ts";
 import { formatOutcome } from "../checkers/store_format.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -206,6 +208,16 @@ export class StoreSteps {
     this.#steps.until(`the watch on node ${at} catches up`, () => hasCaughtUp);
     connection.close();
     return revisions;
+  }
+
+  /** Enqueues a job with a delay. Returns a function that reports whether a node still holds it back. */
+  enqueue(delayMs: number): (node: NodeId) => boolean {
+    const mutation = createJob({ delayMs });
+    const id = {
+      version: this.atomic(`enqueue a job with a delay of ${delayMs} ms`, [mutation]),
+      position: 0,
+    };
+    return (node) => findMessage(this.#world.host(node).replica!.store, id)?.state !== "ready";
   }
 
   /** Replicated elapsed time in a node's store. */

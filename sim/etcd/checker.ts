@@ -78,9 +78,11 @@ export class EtcdChecker {
       this.coverage.add("election with leases");
     }
     this.#previous = { term: entry.term, timeMs };
-    model.advanceTime(index, elapsedMs);
+    const version = store.versionAt(index);
+    if (version > model.now.version + 1) model.skipRevisions(version - model.now.version - 1);
+    model.advanceTime(index, elapsedMs, version);
     const compactableBefore = model.compactableRevision;
-    const isExecuted = result?.kind === "done" && result.index === index;
+    const isExecuted = result?.kind === "done" && result.index === version;
     const write = isExecuted && this.#writes.get(new LoggedCommand(entry).clientId.toHex());
     if (write) {
       if (write.applied) {
@@ -162,10 +164,10 @@ export class EtcdChecker {
     }
   }
 
-  /** The revision after a log entry. */
-  revisionAt(index: number): number {
-    return this.#states[index]?.view.revision ??
-      fail(`a watch reached entry ${index}, which no node has applied`);
+  /** The revision after the log entry with this version. */
+  revisionAt(version: number): number {
+    return this.#states.findLast(({ view }) => view.now.version === version)?.view.revision ??
+      fail(`a watch reached version ${version}, which no node has applied`);
   }
 
   /**
@@ -194,7 +196,7 @@ export class EtcdChecker {
       };
       this.coverage.add(`watch ${compactRevision ? "compacted" : events[0]?.kind ?? "progress"}`);
       if (compactRevision !== undefined) {
-        const isJustified = after + 1 < compactRevision && compactRevision <= model.compactedRevision + 1;
+        const isJustified = after + 1 < compactRevision && compactRevision <= model.unwatchableRevision + 1;
         return expect(isJustified, `history to be retained after revision ${model.compactedRevision}`);
       }
       const min = events.length === 0 ? minProgress : after + 1;

@@ -253,7 +253,7 @@ export class EtcdClient {
       }
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
-      getCheck()({ revision: 0, events: [], compactRevision: etcd.model.compactedRevision + 1 });
+      getCheck()({ revision: 0, events: [], compactRevision: etcd.model.unwatchableRevision + 1 });
     } finally {
       cancel();
     }

@@ -30,6 +30,7 @@ const MAX_GRACE_MS = 150_000;
 const TOMBSTONE = { value: EMPTY, createRevision: 0, writeCount: 0, lease: 0n };
 
 interface Revision {
+  readonly revision: number;
   readonly entries: readonly HistoryEntry[];
   readonly events: readonly RevisionEvent[];
   readonly elapsedMs: number;
@@ -39,7 +40,9 @@ export class HistoryModel {
   revision = 1;
   compactedRevision = 0;
   retention = DEFAULT_RETENTION;
-  now = { index: 0, elapsedMs: 0 };
+  /** The last revision that was skipped because the cluster was resumed. */
+  skippedRevision = 0;
+  now = { index: 0, version: 0, elapsedMs: 0 };
   /**
    * The oldest revision that the current entry's transaction has explicitly read, and that compaction must
    * therefore spare; `Infinity` if there is none. `advanceTime` resets it.
@@ -53,10 +56,10 @@ export class HistoryModel {
     readonly deadlineMs: number;
   }[] = [];
   /**
-   * The contents and events of every revision, indexed by revision. Append-only, and shared with the copies
+   * The contents and events of every revision that was not skipped. Append-only, and shared with the copies
    * that `view` returns. Revision 1 is the empty database.
    */
-  #revisions: Revision[] = [0, 1].map(() => ({ entries: [], events: [], elapsedMs: 0 }));
+  #revisions: Revision[] = [0, 1].map((revision) => ({ revision, entries: [], events: [], elapsedMs: 0 }));
   /** The current entries, sorted by key. Copy-on-write. */
   #entries: readonly HistoryEntry[] = [];
   #uncommitted: RevisionEvent[] = [];
@@ -69,11 +72,16 @@ export class HistoryModel {
     return view;
   }
 
+  /** The newest revision at which a watch may be unable to start. */
+  get unwatchableRevision(): number {
+    return Math.max(this.compactedRevision, this.skippedRevision);
+  }
+
   /** The newest revision that the retention limits allow to be compacted. Assumes that there is no quota. */
   get compactableRevision(): number {
     const { maxAgeMs, maxRevisions } = this.retention;
     const cutoffMs = this.now.elapsedMs - (maxAgeMs || Infinity);
-    const byAge = this.#revisions.findLastIndex(({ elapsedMs }) => elapsedMs <= cutoffMs);
+    const byAge = this.#revisions.findLast(({ elapsedMs }) => elapsedMs <= cutoffMs)?.revision ?? 0;
     // The age limit never compacts the current revision, where clients start their watches.
     const revision = Math.max(Math.min(byAge, this.revision - 1), this.revision - (maxRevisions || Infinity));
     return revision > 1 ? revision : 0;
@@ -92,8 +100,13 @@ export class HistoryModel {
     });
   }
 
-  advanceTime(index: number, elapsedMs: number): void {
-    this.now = { index, elapsedMs };
+  skipRevisions(count: number): void {
+    this.revision += count;
+    this.skippedRevision = this.revision - 1;
+  }
+
+  advanceTime(index: number, elapsedMs: number, version = index): void {
+    this.now = { index, version, elapsedMs };
     this.heldRevision = Infinity;
     for (const { id, deadlineMs } of this.leases.toSorted((a, b) => a.deadlineMs - b.deadlineMs)) {
       if (deadlineMs <= elapsedMs) this.revokeLease(id);
@@ -159,7 +172,9 @@ export class HistoryModel {
 
   /** What a watch must deliver for these revisions, regardless of compaction. */
   events(request: WatchRequest, after: number, upTo = this.revision): RevisionEvent[] {
-    return this.#revisions.slice(after + 1, upTo + 1).flatMap(({ events }) => events)
+    return this.#revisions.filter(({ revision }) => after < revision && revision <= upTo).flatMap((
+      { events },
+    ) => events)
       .filter(({ kind, kv }) =>
         contains(request, kv.key) && !(kind === "set" ? request.noPut : request.noDelete)
       )
@@ -175,7 +190,9 @@ export class HistoryModel {
    * of the running transaction.
    */
   #select(span: KeySpan, revision = 0): HistoryEntry[] {
-    const entries = revision === 0 ? this.#entries : this.#revisions[revision]?.entries ?? [];
+    const entries = revision === 0
+      ? this.#entries
+      : this.#revisions.findLast((each) => each.revision <= revision)?.entries ?? [];
     return entries.filter(({ key }) => contains(span, key));
   }
 
@@ -259,7 +276,7 @@ export class HistoryModel {
       encoding: "bytes",
       leased: fields.lease !== 0n,
       expiresAtMs: 0,
-      version: this.now.index,
+      version: this.now.version,
       modRevision: this.revision + 1,
     } as const;
     const prevKv = kv.writeCount === 1 ? undefined : this.#select({ key }, this.revision)[0];
@@ -275,7 +292,12 @@ export class HistoryModel {
   #commit(): number {
     const events = this.#uncommitted.splice(0);
     if (events.length === 0) return this.revision;
-    this.#revisions.push({ entries: this.#entries, events, elapsedMs: this.now.elapsedMs });
+    this.#revisions.push({
+      revision: this.revision + 1,
+      entries: this.#entries,
+      events,
+      elapsedMs: this.now.elapsedMs,
+    });
     return ++this.revision;
   }
 }

@@ -202,6 +202,13 @@ export const INCARNATION_MUTANTS: readonly Mutant[] = [
     scenario: "moved-cluster",
   },
   {
+    name: "resume-reuses-versions",
+    summary: "the first leader after a start from copies continues with the next version",
+    origin: "drafty: fencing tokens fell from 0x23 to 0x05 after a start from older copies",
+    rules: { followsResume: () => false },
+    scenario: "resume-skips-versions",
+  },
+  {
     name: "rejoins-in-the-newest-term",
     summary: "a node with copied files resumes in a term in which it may have lost a vote",
     origin: "Protocol-Aware Recovery (FAST 2018): why it stores term and vote twice",

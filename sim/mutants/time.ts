@@ -30,6 +30,13 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     rules: { reachedTime: (times) => Math.max(...times) },
   },
   {
+    name: "delay-from-slow-clock",
+    summary: "a delay counts from the slowest clock of a bare majority",
+    origin: "drafty: a clock that was ten minutes behind ended a delay of five minutes after 6 s",
+    rules: { latestTime: () => 0 },
+    scenario: "delay-with-one-wrong-clock",
+  },
+  {
     name: "time-stays-ahead",
     summary: "replicated wall-clock time stays ahead after the clocks are corrected",
     origin: "drafty: a clock that was a year ahead for one second expired new keys for a year",

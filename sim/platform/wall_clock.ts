@@ -30,9 +30,9 @@ export class WallClock {
     return Math.floor(SIM_EPOCH_MS + this.#queue.nowMs + this.#skewMs);
   }
 
-  /** Sets the clock to the true time. */
-  synchronize(): void {
-    this.#skewMs = 0;
+  /** Sets the clock to the true time, or `skewMs` ahead of it. */
+  synchronize(skewMs = 0): void {
+    this.#skewMs = skewMs;
   }
 
   /** Steps the clock to a new random skew. */

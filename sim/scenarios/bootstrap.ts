@@ -4,10 +4,12 @@
  *
  * @module
  */
+import { RESTORE_VERSION_MARGIN } from "../../packraft/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { initialConfiguration } from "../bootstrap.ts";
 import { scenario } from "../dsl/scenario.ts";
 import type { ScenarioContext } from "../dsl/context.ts";
+import { setMutation } from "../dsl/store_steps.ts";
 import { hasEntries } from "./filters.ts";
 
 /**
@@ -491,6 +493,41 @@ export const CONSENT_SCENARIOS = [
     expectToWait(c, [2, 3], "bootstrap");
     c.heal();
     c.put("x", "1");
+  }),
+
+  scenario("resume-skips-versions", {
+    nodes: 3,
+    description: "a resumed cluster skips versions before its first write, whichever nodes crash or lead",
+    source: "drafty: fencing tokens fell from 0x23 to 0x05 after a start from older copies",
+  }, (c) => {
+    const write = () => c.store.atomic("set x", [setMutation("x", "1")]);
+    c.elect(1);
+    const before = write();
+    c.settle();
+    c.crash(...c.nodes);
+    c.advance(100); // drain the in-flight messages
+    // Node 1 keeps its original directory, so it is never asked.
+    for (const node of [2, 3]) {
+      c.restart(node);
+      c.directories.backUp(node);
+      c.directories.restore(node, "copies");
+    }
+    const appends = c.drop((message) => message.type === "AppendEntriesRequest");
+    c.restart(...c.nodes);
+    const findLeader = () => c.nodes.find((node) => c.role(node) === "leader");
+    c.until("a node has been elected", () => findLeader() !== undefined);
+    const first = findLeader()!;
+    c.advance(c.random.pick([0, 50])); // its first entry may or may not be durable
+    c.cutPower(...c.nodes);
+    appends.stop();
+    c.restart(...c.nodes.filter((node) => node !== first || c.random.chance(0.5)));
+    c.advance(3_000);
+    c.restart(first);
+    const after = write();
+    c.expect("the versions have skipped ahead", after > before + RESTORE_VERSION_MARGIN, after);
+    c.until("every node has caught up", () => c.nodes.every((node) => c.hasCaughtUp(node)));
+    c.crash(c.leader);
+    c.expect("a later election skips none", write() < after + 100);
   }),
 
   scenario("directory-swapped-after-consent", {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { LEVEL_0_3_0 } from "../../packraft/mod.ts";
 import { FailedPreconditionError, pause, runtimePlatform, TimeoutError } from "../client/mod.ts";
 import { formatDuration } from "../text/mod.ts";
 import {
@@ -43,6 +44,11 @@ export interface ResumePlan {
   readonly lastIndex: number;
   /** The Unix time of that entry in ms, or 0 if unknown. */
   readonly writtenMs: number;
+  /**
+   * Whether versions, revisions and fencing tokens will skip those that may have been lost. They cannot if
+   * the copies are from a cluster with members before 0.3.0, or have a custom state machine.
+   */
+  readonly skipsVersions: boolean;
   /** Each node's data directory, with the index and time of its last entry. */
   readonly nodes: readonly {
     readonly node: number;
@@ -170,7 +176,15 @@ function createPlan({ reports }: ClusterView, lastIndex: number): ResumePlan {
     writtenMs: readNumber(report, "lastEntryMs"),
   }));
   const complete = nodes.filter((node) => node.lastIndex === lastIndex && node.directory !== "damaged");
-  return { lastIndex, writtenMs: Math.max(0, ...complete.map(({ writtenMs }) => writtenMs)), nodes };
+  const skipsVersions = reports.some(({ node, machine, configuration: { levels = [] } }) =>
+    complete.some((one) => one.node === node) && !machine && levels.length >= LEVEL_0_3_0
+  );
+  return {
+    lastIndex,
+    writtenMs: Math.max(0, ...complete.map(({ writtenMs }) => writtenMs)),
+    skipsVersions,
+    nodes,
+  };
 }
 
 function classifyDirectory(report: NodeReport): ResumePlan["nodes"][number]["directory"] {

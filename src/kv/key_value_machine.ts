@@ -17,15 +17,18 @@ import {
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
+  LEVEL_0_3_0,
   LOCK_DATABASE,
   QUEUE_DATABASE,
   STORE_QUERIES,
   type StoredEntry,
+  type Timestamp,
 } from "../../packraft/mod.ts";
 import type { QueueKeys } from "../encodings/mod.ts";
 import {
   type CommandContext,
   type EntryContext,
+  estimateLostEntries,
   type LoggedTime,
   NO_QUEUES,
   NO_RESULT,
@@ -296,7 +299,9 @@ export class KeyValueMachine implements StateMachine {
    * Called when a restore or recovery starts a new cluster from this state, at log index `index`.
    */
   skipLostRevisions(index: number, count: number): void {
-    this.#state.histories.skipLostRevisions(this.versionAt(index), count);
+    const { histories } = this.#state;
+    histories.skipLostRevisions(this.versionAt(index), count);
+    for (const history of histories.inUse) history.discardChanges();
     this.#state.lastBackupMs = 0; // the new cluster needs a backup of its own
   }
 
@@ -306,6 +311,20 @@ export class KeyValueMachine implements StateMachine {
    */
   observeTerm(term: number, time: LoggedTime): void {
     this.#state.observeTerm(term, time);
+  }
+
+  /**
+   * Acts on what an entry's timestamp says besides the time. Called before each log entry, with the time of
+   * the previous one.
+   */
+  observeTimestamp(index: number, stamp: Timestamp | undefined, before: LoggedTime): void {
+    const state = this.#state;
+    state.latestTimeMs = 0;
+    if (stamp === undefined || state.featureLevel < LEVEL_0_3_0) return;
+    state.latestTimeMs = stamp.timeMs + (stamp.uncertaintyMs ?? 0);
+    if (!stamp.isResumed) return;
+    this.#historyWatches.recheckAhead(this.versionAt(index - 1));
+    state.skipLostVersions(index, estimateLostEntries(before.timeMs, state.latestTimeMs));
   }
 
   advanceTime(context: EntryContext): void {
@@ -481,6 +500,7 @@ export class KeyValueMachine implements StateMachine {
     this.#state.databases.discardAll();
     for (const store of this.#state.histories.inUse.flatMap(({ stores }) => stores)) store.discard();
     this.#historyWatches.markEnd();
+    this.#historyWatches.recheckAhead(this.#state.now.index);
     this.#uncheckedState = this.#createState(this.#state.hashSeed);
     this.snapshotMismatches = loadPages(pages, this.#state);
     this.#historyWatches.markEnd();

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Configuration, FEATURE_LEVELS, type KeyValue } from "../../packraft/mod.ts";
+import { type Configuration, decodeTimestamp, FEATURE_LEVELS, type KeyValue } from "../../packraft/mod.ts";
 import { type QueueHealth, ReplicatedState, Sessions, type WriteResult } from "../state_machine/mod.ts";
 import { KeyValueMachine, type SlowReaderLimits } from "./key_value_machine.ts";
 import { KeyValueRequests } from "./key_value_requests.ts";
@@ -67,7 +67,9 @@ export class Store extends ReplicatedState<KeyValueMachine> {
   }
 
   override apply(...args: Parameters<ReplicatedState["apply"]>): WriteResult | undefined {
-    this.machine.observeTerm(args[0].term, this.time);
+    const [{ index, term, headers }] = args;
+    this.machine.observeTerm(term, this.time);
+    this.machine.observeTimestamp(index, headers && decodeTimestamp(headers), this.time);
     return super.apply(...args);
   }
 

@@ -36,6 +36,12 @@ export interface ReadRequestFacts {
   readonly hasCommittedInTerm: boolean;
 }
 
+/**
+ * How many terms a server skips when an operator starts it from a copy. The gap tells whichever server wins
+ * the next election that entries may be lost (`moved_cluster.ts`).
+ */
+export const SKIPPED_TERMS = 10_000;
+
 const EXTENSION_RULES = {
   // ----------------------------------------------------------------------------- from Ongaro's thesis
 
@@ -125,6 +131,14 @@ const EXTENSION_RULES = {
    * clocks have reached, so that one wrong clock has no effect (`timestamps.ts`).
    */
   reachedTime: quorumValue,
+
+  /**
+   * Returns the time from which delays count, given each voter's clock, or -Infinity where that is unknown.
+   * This is the earliest time that a quorum's clocks have not passed, so that one slow clock shortens no
+   * delay (`timestamps.ts`).
+   */
+  latestTime: (times: readonly number[], quorum: number): number =>
+    -quorumValue(times.map((ms) => ms === -Infinity ? ms : -ms), quorum),
 
   /**
    * Returns the local time from which the next log timestamp counts elapsed time. That is where the previous
@@ -225,9 +239,15 @@ const EXTENSION_RULES = {
 
   /**
    * Returns the term in which a server resumes from restored files. It follows the newest term that the
-   * server or its peers know, so the server cannot have voted in it.
+   * server or its peers know, so the server cannot have voted in it, and is at least `minTerm`.
    */
-  rejoinTerm: (newestTerm: number): number => newestTerm + 1,
+  rejoinTerm: (newestTerm: number, minTerm: number): number => Math.max(newestTerm + 1, minTerm),
+
+  /**
+   * Whether a new leader follows a start from copies, given how far its term is beyond its last entry's. Half
+   * of the skip is enough, since the leader may have entries from a little after the copies' last term.
+   */
+  followsResume: (termGap: number): boolean => termGap >= SKIPPED_TERMS / 2,
 
   /**
    * Whether a response belongs to a heartbeat round since the member last joined or rejoined. The leader

@@ -42,7 +42,7 @@ export { lastIndexAfter, lastIndexOf } from "./log/entry_span.ts";
 export { hasConflictingLevels } from "./membership/feature_levels.ts";
 export type { RaftOptions } from "./options.ts";
 export { isSlowNetwork, MAX_OPEN_BATCHES, nextBatchMs, type OpenBatch } from "./pacing.ts";
-export { RAFT_RULES, type ReadRequestFacts, type Rules } from "./extension_rules.ts";
+export { RAFT_RULES, type ReadRequestFacts, type Rules, SKIPPED_TERMS } from "./extension_rules.ts";
 export { MAX_COMMITTED, RaftServer } from "./server.ts";
 export { FOREIGN_NODE_NOTICE } from "./rejoin/incarnations.ts";
 export { preferKeptUp } from "./transfer.ts";

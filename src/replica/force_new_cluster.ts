@@ -12,8 +12,8 @@
  *
  * @module
  */
-import { type Configuration, RESTORE_VERSION_MARGIN, splitBatches } from "../../packraft/mod.ts";
-import type { ReplicatedState } from "../state_machine/mod.ts";
+import { type Configuration, RESTORE_VERSION_MARGIN, splitBatch } from "../../packraft/mod.ts";
+import { estimateLostEntries, type ReplicatedState } from "../state_machine/mod.ts";
 import {
   CHECKPOINT_FILE_NAME,
   DataDirectory,
@@ -30,19 +30,6 @@ import {
   scanDirectory,
   syncDataFiles,
 } from "../storage/mod.ts";
-
-/**
- * A new cluster skips `RESTORE_VERSION_MARGIN` log indexes, plus this many per ms since the last entry.
- * That is more than a cluster writes, so a second restore of one backup also starts beyond the first one.
- */
-const SKIPPED_ENTRIES_PER_MS = 250;
-/** The limit on that skip, reached after four years. A wrong clock must not use up the 2^48 versions. */
-const MAX_SKIPPED_ENTRIES = 2 ** 45;
-
-/** The time from `writtenMs` to `nowMs`, or 0 if `writtenMs` is unknown (0) or in the future. */
-export function measureAgeMs(writtenMs: number, nowMs: number): number {
-  return writtenMs === 0 ? 0 : Math.max(0, Math.floor(nowMs - writtenMs));
-}
 
 /** The contents of the surviving node's data directory. */
 export interface Survivor {
@@ -64,7 +51,9 @@ export function readSurvivor(fileSystem: FileSystem, path: string, store: Replic
     const problem = damage === undefined ? "is empty" : `cannot be read (${damage.problem})`;
     throw new DataDirectoryError(path, `data directory ${path} ${problem}; specify another node's directory`);
   }
-  for (const entry of splitBatches(entries)) if (entry.index > store.lastApplied) store.apply(entry);
+  // Keep a batch whole if possible, because the uncertainty in its timestamp applies to all its commands.
+  const applicable = entries.flatMap((entry) => entry.index > store.lastApplied ? entry : splitBatch(entry));
+  for (const entry of applicable) if (entry.index > store.lastApplied) store.apply(entry);
   return { inspection, clusterId: owner.clusterId, node: owner.node, store };
 }
 
@@ -109,8 +98,7 @@ export function writeNewCluster(
   { inspection, clusterId, node, store, isRelocated, lastEntryMs = store.time.timeMs }: ClusterSource,
   { clusterUid, generateId, nowMs, onPage }: NewClusterOptions,
 ): number {
-  const ageMs = measureAgeMs(lastEntryMs, nowMs);
-  const skipped = Math.min(RESTORE_VERSION_MARGIN + ageMs * SKIPPED_ENTRIES_PER_MS, MAX_SKIPPED_ENTRIES);
+  const skipped = estimateLostEntries(lastEntryMs, nowMs);
   const configuration = singleNodeConfiguration(store.configuration, node, {
     index: inspection.lastIndex + skipped,
     term: inspection.hardState.currentTerm + 1,

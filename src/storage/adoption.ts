@@ -6,16 +6,16 @@
  *
  * @module
  */
+import { SKIPPED_TERMS } from "../raft/mod.ts";
 import { DataDirectory, type DirectoryIdentity } from "./data_directory.ts";
 import type { FileSystem } from "./file_system.ts";
 import { runSync } from "./disk_task.ts";
 
 /**
- * How many terms an adopted directory skips: a fixed number, plus one per interval of its age. That is more
+ * An adopted directory skips `SKIPPED_TERMS`, plus one term per this interval of its age. That is more
  * elections than the original cluster can have held. Raft takes two entries with the same index and term to
  * be equal, so in a reused term, a node with the lost writes would not notice that it is contradicted.
  */
-const SKIPPED_TERMS = 10_000;
 const TERM_INTERVAL_MS = 100;
 
 /**

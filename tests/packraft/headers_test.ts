@@ -38,3 +38,13 @@ Deno.test("the state machine name is encoded as specified and found among other 
   assertEquals(longest.length <= MAX_HEADERS_BYTES, true);
   assertEquals([decodeMachineName(trace), decodeMachineName(machine.subarray(0, 5))], [undefined, undefined]);
 });
+
+Deno.test("a timestamp's optional fields end with its header", () => {
+  for (
+    const more of [{ uncertaintyMs: 2 ** 40 }, { isResumed: true }, { uncertaintyMs: 1, isResumed: true }]
+  ) {
+    const stamp = { timeMs: 1_700_000_000_000, passedMs: 3, ...more };
+    const both = Uint8Array.of(...encodeTimestamp(stamp), ...encodeTimestamp({ timeMs: 1, passedMs: 1 }));
+    assertEquals(decodeTimestamp(both), stamp);
+  }
+});

@@ -37,6 +37,7 @@ export interface State {
   readonly databases: Databases;
   readonly histories: Histories;
   readonly now: StoreTime;
+  readonly latestTimeMs: number;
   readonly featureLevel: number;
   readonly usedBytes: number;
   readonly quotaBytes: number;

@@ -5,6 +5,10 @@
  * reading. Otherwise a leader whose clock is set to 2100 would expire every key with a deadline. No wall time
  * is logged while too few readings are available.
  *
+ * That is the earliest that it can be, which suits a deadline. A delay must instead start at the latest that
+ * it can be: if only two of three clocks are known, and they are ten minutes apart, either may be right. The
+ * timestamp records the difference as its **uncertainty**.
+ *
  * **Elapsed time** uses monotonic clocks and advances only while a leader can commit, so that a lease cannot
  * expire while its holder is unable to renew it. Each timestamp stores the delta since the previous one, so a
  * leader need not know the total. A new leader adds only the time from receiving the latest timestamp to its
@@ -65,16 +69,20 @@ export function recordWorkingLeader({ clocks, commitIndex, log, electionTimeout 
   if (!isOverdue) clocks.ledUpToMs = clocks.runningMs;
 }
 
-/** Returns timestamp headers for the next entry, or none if less than 1 ms has passed since the last. */
+/**
+ * Returns timestamp headers for the next entry. It needs none if the time is certain, and less than 1 ms has
+ * passed since the last.
+ */
 export function takeTimestamp(state: ServerState): { readonly headers?: Uint8Array } {
   const { clocks, options: { encodeTimestamp } } = state;
   // Add a timestamp if either elapsed time or wall time has advanced. Elapsed time pauses during a
   // process stall or an overdue commit, but wall time does not. Without its own timestamp, this entry would
   // get an earlier entry's wall time, and a deadline computed from that would come too soon.
   const sinceMs = Math.max(clocks.runningMs - clocks.stampedMs, clocks.uptimeMs - clocks.wallStampedMs);
-  if (encodeTimestamp === undefined || sinceMs < 1) return NO_HEADERS;
-  clocks.wallStampedMs = clocks.uptimeMs;
+  if (encodeTimestamp === undefined) return NO_HEADERS;
   const stamp = currentTimestamp(state);
+  if (sinceMs < 1 && stamp.uncertaintyMs === undefined) return NO_HEADERS;
+  clocks.wallStampedMs = clocks.uptimeMs;
   clocks.stampedMs = state.rules.countsTimeFrom(clocks.stampedMs + stamp.passedMs, clocks.stampedMs);
   return { headers: encodeTimestamp(stamp) };
 }
@@ -85,9 +93,9 @@ export function takeFirstTimestamp(state: ServerState): { readonly headers?: Uin
   const passedMs = Math.floor(Math.max(0, clocks.ledUpToMs - clocks.stampedMs));
   clocks.stampedMs = state.rules.countsTimeFrom(clocks.runningMs, clocks.stampedMs);
   clocks.wallStampedMs = clocks.uptimeMs;
-  return encodeTimestamp === undefined
-    ? {}
-    : { headers: encodeTimestamp({ timeMs: majorityTimeMs(state), passedMs }) };
+  if (encodeTimestamp === undefined) return NO_HEADERS;
+  const isResumed = state.rules.followsResume(state.currentTerm - state.log.lastTerm);
+  return { headers: encodeTimestamp({ ...createTimestamp(state, passedMs), isResumed }) };
 }
 
 /**
@@ -96,7 +104,7 @@ export function takeFirstTimestamp(state: ServerState): { readonly headers?: Uin
  */
 export function currentTimestamp(state: ServerState): Timestamp {
   const { runningMs, stampedMs } = state.clocks;
-  return { timeMs: majorityTimeMs(state), passedMs: Math.floor(Math.max(0, runningMs - stampedMs)) };
+  return createTimestamp(state, Math.floor(Math.max(0, runningMs - stampedMs)));
 }
 
 /** Records a reading of a peer's wall clock, or of this node's own. */
@@ -108,13 +116,13 @@ function maxReadingAgeMs(state: ServerState): number {
   return READING_TIMEOUTS * state.electionTimeout.maxMs;
 }
 
-/**
- * Returns the Unix time that the wall clocks of a quorum of voters have reached, or 0 if too few readings are
- * available.
- */
-function majorityTimeMs(state: ServerState): number {
+/** Returns a timestamp with the voters' wall-clock time, which is 0 if too few readings are available. */
+function createTimestamp(state: ServerState, passedMs: number): Timestamp {
+  const { rules, quorum } = state;
   const times = state.voters.map((voter) => state.clocks.wall.estimateMs(voter, maxReadingAgeMs(state)));
-  return Math.max(0, Math.floor(state.rules.reachedTime(times, state.quorum)));
+  const timeMs = Math.max(0, Math.floor(rules.reachedTime(times, quorum)));
+  const uncertaintyMs = timeMs && Math.floor(rules.latestTime(times, quorum)) - timeMs;
+  return uncertaintyMs > 0 ? { timeMs, passedMs, uncertaintyMs } : { timeMs, passedMs };
 }
 
 /** On stepping down, records the last time that a quorum responded. */

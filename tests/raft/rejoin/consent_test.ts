@@ -1,5 +1,6 @@
 /** A server waits for an operator before it bootstraps or resumes from a copy. */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { SKIPPED_TERMS } from "../../../src/raft/mod.ts";
 import { ELECTION_MAX_MS, HEARTBEAT_MS, initialConfiguration } from "../../support/raft/harness.ts";
 import { collectEvents, POPULATED_DISK, RejoinFixture, withIncarnation } from "./fixture.ts";
 
@@ -67,7 +68,7 @@ Deno.test("after consent, a copy resumes only on fresh responses, in which a pee
   assertEquals(node.view.role, "rejoining");
   node.respond(2, 3, "intact", { lastLogIndex: 5, lastLogTerm: 2 });
   node.respond(3, 2, "restored", { lastLogIndex: 2, lastLogTerm: 2 });
-  assertEquals([node.view.role, node.view.currentTerm], ["follower", 4]);
+  assertEquals([node.view.role, node.view.currentTerm], ["follower", 2 + SKIPPED_TERMS]);
 });
 
 Deno.test("consent to resume does not cover another log", () => {

@@ -231,3 +231,14 @@ Deno.test("a step back that looks like a delay is followed once the earlier read
   }
   assertEquals(logTimeMs(), NOON_MS + passedMs - 30);
 });
+
+Deno.test("while the clocks of a bare majority differ, every entry records by how much", () => {
+  const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
+  leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS });
+  const logged = [[3, NOON_MS - 600_000], [2, NOON_MS]].map(([from = 0, wallMs]) => {
+    leader.step({ kind: "message", from, wallMs, message: appendResponse({ term: 1 }) });
+    propose(leader, 2);
+    return loggedTimestamps(leader).slice(-2).map((stamp) => stamp?.uncertaintyMs);
+  });
+  assertEquals(logged, [[600_000, 600_000], [undefined, undefined]]);
+});

@@ -23,6 +23,10 @@ import { requireExpectedCluster } from "./expected_cluster.ts";
 
 const SETTINGS = { without: ["node", "polite"], longRunning: true, timeoutMs: START_TIMEOUT_MS } as const;
 
+const REUSED_VERSIONS = `The versions and fencing tokens of lost writes will be handed out again, because
+only copies of a key-value store whose members all ran 0.3.0 or later can skip them.
+`;
+
 const bootstrap = defineClientCommand({
   name: "bootstrap",
   destructive: true,
@@ -59,7 +63,8 @@ const resume = defineClientCommand({
   details:
     `Nodes on copied directories wait if the others are no quorum without them, since the copies may be old.
 Start every node, then run this command with the admin role. It shows each directory and asks for
-confirmation. The cluster continues from the most complete log; never start the originals again.
+confirmation. The cluster continues from the most complete log, and its versions, revisions and fencing
+tokens skip ahead. Never start the originals again.
 
 Exit codes: 0 resumed or has a leader, 1 not confirmed or the nodes changed, 7 token rejected or wrong
 cluster, 8 timed out.`,
@@ -100,10 +105,11 @@ function watchProgress(
   return { options, [Symbol.dispose]: () => notices.dispose() };
 }
 
-function formatPlan({ nodes, lastIndex, writtenMs }: ResumePlan, io: CliIo): string {
+function formatPlan({ nodes, lastIndex, writtenMs, skipsVersions }: ResumePlan, io: CliIo): string {
   const rows = nodes.map((one) => [one.node, one.directory, one.lastIndex, formatTime(one.writtenMs)]);
   return table(["node", "directory", "last entry", "last written"], rows, io) +
-    `Any write after entry ${lastIndex}, of ${formatTime(writtenMs) ?? "an unknown time"}, will be lost.\n`;
+    `Any write after entry ${lastIndex}, of ${formatTime(writtenMs) ?? "an unknown time"}, will be lost.\n` +
+    (skipsVersions ? "" : REUSED_VERSIONS);
 }
 
 function formatTime(timeMs: number): string | null {

@@ -4,6 +4,7 @@
  */
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { cpSync } from "node:fs";
+import { formatVersionstamp, RESTORE_VERSION_MARGIN } from "../../../../packraft/mod.ts";
 import { FailedPreconditionError, RpcClient } from "../../../../src/client/mod.ts";
 import { findQuestion } from "../../../../src/diagnostics/explain/questions.ts";
 import { DenoFileSystem } from "../../../../src/platform/mod.ts";
@@ -124,6 +125,9 @@ testOnLoopback("resume shows the directories, and covers only the processes that
   assertMatch(successText(await answer(() => Promise.resolve("yes"))), /resumed the cluster\n$/);
   assertEquals(successText(await run("get", "colour", ...at(cluster))).trim(), "green");
   assertMatch(successText(await run("resume", ...at(cluster))), /nothing was changed/);
+  assertEquals(declined.out.includes("handed out again"), false);
+  const { version } = JSON.parse(successText(await run("put", "colour", "red", "--json", ...at(cluster))));
+  assert(version > formatVersionstamp(RESTORE_VERSION_MARGIN), version);
 });
 
 testOnLoopback("an embedded node finishes a resume that reached only one of three copies", async () => {
@@ -149,6 +153,8 @@ testOnLoopback("copies resume unasked on a file system without birth times", asy
   DenoFileSystem.prototype.hasBirthTime = () => false;
   await Promise.all([1, 2, 3].map((node) => startOnCopy(cluster, node)));
   assertEquals(successText(await run("get", "colour", ...at(cluster))).trim(), "green");
+  const { version } = JSON.parse(successText(await run("put", "colour", "red", "--json", ...at(cluster))));
+  assert(version < formatVersionstamp(RESTORE_VERSION_MARGIN), "a reboot skips no versions");
 });
 
 testOnLoopback("a real node that meets a cluster of empty nodes says to check the mounts", async () => {
