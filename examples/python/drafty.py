@@ -257,7 +257,7 @@ CLUSTER = {"clusterId": Bytes(range(65), is_text=True), "clusterUid": Bytes(rang
 MACHINE = {"machine": Bytes(range(65), is_text=True), "machineVersion": Bytes(range(65), is_text=True)}
 CODE = (
     "noLeader", "leadershipLost", "busy", "badRequest", "staleSequence", "shuttingDown", "noSpace", "failedPrecondition",
-    "clusterMismatch", "unauthenticated", "forbidden", "quotaExceeded",
+    "clusterMismatch", "unauthenticated", "forbidden", "quotaExceeded", "outOfOrder",
 )
 ERROR = {"code": CODE, "outcome": ("notDone", "unknown"), "retryAfterMs": INTEGER}
 

@@ -74,7 +74,8 @@ export const CLIENT_CONNECTION_SCENARIOS = [
     client.prefer(2);
     client.put("x", undefined, labelCall("1", 1));
     c.advance(20); // the redirect does not arrive
-    c.members.transfer(2);
+    c.members.requestRole(2, "leader");
+    c.until("node 2 leads", () => c.role(2) === "leader");
     client.put("x", undefined, labelCall("1", 2));
     c.advance(20);
     c.heal();
