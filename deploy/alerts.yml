@@ -157,16 +157,19 @@ groups:
         # Only the leader's view, because a node that is cut off still sees messages that were handled long ago.
         # The second half is `for: 5m` over all queues together. If many are behind, the metrics cover whichever are oldest
         # at each scrape, and none of those may last for five minutes.
+        # The last part gives a queue its own five minutes after a pause.
         expr: >-
-          max by (job, database, queue) (drafty_queue_age_seconds and on (job, instance) drafty_role{role="leader"} == 1) > 15 * 60
+          max by (job, database, queue) (drafty_queue_backlog_age_seconds and on (job, instance) drafty_role{role="leader"} == 1) > 15 * 60
           and on (job) min_over_time(
-            max by (job) (drafty_queue_age_seconds and on (job, instance) drafty_role{role="leader"} == 1)[5m:]
+            max by (job) (drafty_queue_backlog_age_seconds and on (job, instance) drafty_role{role="leader"} == 1)[5m:]
           ) > 15 * 60
-          unless on (job, database, queue) drafty_queue_paused == 1
+          unless on (job, database, queue) max_over_time(
+            (drafty_queue_paused and on (job, instance) drafty_role{role="leader"} == 1)[5m:]
+          ) == 1
         labels: { severity: ticket }
         annotations:
           summary: "A job in queue {{ $labels.queue }} has been waiting to start for more than 15 minutes."
-          action: "Check its workers, limits and blocked groups (drafty queue stats). If the workers are busy, add more or raise their concurrency."
+          action: "Check its workers and limits (drafty queue stats). If the workers are busy, add more or raise their concurrency."
 
       - alert: DraftyQueuePaused
         expr: max by (job, database, queue) (drafty_queue_paused and on (job, instance) drafty_role{role="leader"} == 1) == 1

@@ -290,17 +290,26 @@ testOnProcesses("alerts on an old or large backlog, but not on a new and small o
   await client.queue().enqueue("job");
   await cluster.scrapeWhen(/state="ready"\} 1/);
   await assertAlerts(cluster.scrapes.slice(-1));
-  const age = (text: string) => text.replace(/^(drafty_queue_age_seconds\S+) .*/m, "$1 1000");
+  const heldBack = (text: string) => text.replace(/^(drafty_queue_age_seconds\S+) .*/m, "$1 1000");
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), heldBack));
+  const age = (text: string) => text.replace(/^(drafty_queue_backlog_age_seconds\S+) .*/m, "$1 1000");
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueueBacklogOld");
   await client.queue().pause();
   await cluster.scrapeWhen(/^drafty_queue_paused\S+ 1/m);
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueuePaused");
   await client.queue().resume();
   await cluster.scrapeWhen(/^drafty_queue_paused\S+ 0/m);
+  const old = age(cluster.scrapes.at(-1)!.get(1)!);
+  const paused = old.replace(/^(drafty_queue_paused\S+) 0/m, "$1 1");
+  // A follower that is cut off still sees the pause.
+  const follower = paused.replace('drafty_role{role="leader"} 1', 'drafty_role{role="leader"} 0');
+  await assertAlerts([new Map([[1, old], [2, follower]])], "DraftyQueueBacklogOld");
+  // The pause ended less than five minutes ago.
+  await assertAlerts([new Map([[1, paused]]), new Map([[1, old]])]);
   // With many old queues, each is the oldest only briefly.
   const rotating = Array.from({ length: 20 }, (_, step) => {
     const ages = [0, 1, 2].map((tenant) =>
-      `drafty_queue_age_seconds{database="",queue="${tenant}"} ${step % 3 === tenant ? 1_000 : 0}\n`
+      `drafty_queue_backlog_age_seconds{database="",queue="${tenant}"} ${step % 3 === tenant ? 1_000 : 0}\n`
     );
     return editScrape(cluster.scrapes.at(-1), (text) => text + ages.join(""));
   });
