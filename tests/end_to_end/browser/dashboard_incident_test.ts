@@ -91,13 +91,96 @@ browserTest("a queue's settings are shown exactly, and limited in the form's uni
       "Days to keep": MAX_FAILED_RETENTION_MS / DAY_MS,
     })
   ) {
-    await page.getByLabel(label).fill(`${max + 1}`);
+    await page.getByLabel(label).first().fill(`${max + 1}`);
     assertEquals(await page.locator("dialog input:invalid").count(), 1, label);
-    await page.getByLabel(label).fill(`${max}`);
+    await page.getByLabel(label).first().fill(`${max}`);
   }
   await confirm(page, "Configure");
   assertEquals((await queue.settings()).failedRetentionMs, MAX_FAILED_RETENTION_MS);
 });
+
+browserTest(
+  "a tenant is found, resumed, limited, repaired and purged, and no other changes",
+  async (browser) => {
+    await using cluster = await ApiCluster.start();
+    await using client = await connect({ servers: cluster.servers, token: "admin-token", timeoutMs: 20_000 });
+    const hooks = client.queue("hooks");
+    const name = "<b>a&c/me</b>";
+    const [acme, globex] = [hooks.tenant(name), hooks.tenant("globex")];
+    const options = { group: "orders", backoffScheduleMs: [] };
+    const { id } = await hooks.enqueue({ url: "htp://acme" }, { ...options, tenant: name });
+    await hooks.enqueue({ at: new Date(0) }, { ...options, tenant: "globex" });
+    const stop = new AbortController();
+    const listening = hooks.listen(() => Promise.reject("bad URL"), { signal: stop.signal, onError() {} });
+    await eventually("failed jobs", WAIT_TIMEOUT_MS, async () => (await hooks.stats()).failed === 2);
+    stop.abort();
+    await listening;
+    for (const tenant of [name, "globex", undefined]) await hooks.enqueue("next", { ...options, tenant });
+    await acme.pause({ forMs: 3_600_000 });
+
+    const page = await openDashboard(browser, cluster);
+    await signIn(page, "admin-token");
+    await page.getByText("1 queue has paused or full tenants").getByRole("link").press("Enter");
+    const row = (text: string) => page.locator("tr", { hasText: text });
+    await row(name).getByText(/paused until .*\d:\d\d.*1 blocked group/).waitFor();
+    await press(page, "Configure");
+    const perTenant = page.getByRole("group", { name: "For each tenant" });
+    await perTenant.getByLabel("Most jobs").fill("2");
+    await perTenant.getByLabel("Starts per window").fill("5");
+    await checkScreens(page, "tenant-settings");
+    await confirm(page, "Configure");
+    await waitForText(page, "Queue hooks", "Each tenant: rate limit 5 in 1 s, at most 2 jobs.");
+    await row("globex").getByText("full").waitFor();
+    await checkScreens(page, "tenants");
+    await press(row(name), "Resume");
+    await confirm(page, "Resume");
+    await press(row("globex"), "Pause");
+    await confirm(page, "Pause");
+    const pauses = [hooks, acme, globex].map(async (jobs) => (await jobs.stats()).isPaused);
+    assertEquals(await Promise.all(pauses), [false, false, true]);
+
+    await follow(page, "Failed 2");
+    await press(row("globex"), "Edit");
+    await page.getByText("not exact as JSON").waitFor();
+    await follow(page, name);
+    await page.getByText("Only tenant").waitFor();
+    await page.getByRole("link", { name: "Failed 1" }).waitFor();
+    await checkScreens(page, "tenant");
+    await press(page, "Edit");
+    await page.getByRole("textbox", { name: "JSON" }).fill('{"url": "https://acme"}');
+    await checkScreens(page, "edit-job");
+    await confirm(page, "Save");
+    await press(page, "Retry all");
+    await confirm(page, "Retry all");
+    assertEquals([(await hooks.get(id))?.message, (await hooks.stats()).failed], [
+      { url: "https://acme" },
+      1,
+    ]);
+    await press(page, "Configure");
+    await page.getByLabel("Concurrency").fill("3");
+    await confirm(page, "Configure");
+    assertEquals([(await acme.settings()).concurrency, (await hooks.settings()).concurrency], [3, null]);
+
+    await follow(page, "Groups");
+    await page.getByRole("link", { name: "Groups" }).and(page.locator("[aria-current=page]")).waitFor();
+    await follow(page, "Show all");
+    await row("globex").waitFor();
+    await checkScreens(page, "tenant-groups");
+    await row(name).getByRole("link", { name: "orders" }).press("Enter");
+    await page.getByText("Only group").waitFor();
+    await press(page, "Purge");
+    await confirm(page, "Purge");
+    assertEquals((await hooks.groups()).map(({ tenant }) => tenant), ["globex", undefined]);
+    await page.evaluate(`location.hash = "#/queues?name=hooks&state=tenants"`);
+    await press(row("globex"), "Purge");
+    assertMatch(
+      await page.getByRole("dialog").innerText(),
+      /Delete 2 messages of tenant globex of queue hooks/,
+    );
+    await confirm(page, "Purge");
+    assertEquals((await hooks.groups()).map(({ tenant }) => tenant), [undefined]);
+  },
+);
 
 browserTest("a cluster that waits for bootstrap shows the command under the headline", async (browser) => {
   await using cluster = new HttpCluster(3, 'bootstrap = "manual"');

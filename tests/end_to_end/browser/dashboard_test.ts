@@ -489,8 +489,8 @@ browserTest(
     await waitForText(page, "Queue orders", "Held back: paused");
     await orders.enqueue({ order: 4 }, { group: "other" });
     await press(page, "Configure");
-    await page.getByLabel("Concurrency", { exact: true }).fill("7");
-    await page.getByLabel("Starts per window").fill("100");
+    await page.getByLabel("Concurrency", { exact: true }).first().fill("7");
+    await page.getByLabel("Starts per window").first().fill("100");
     await checkScreens(page, "queue-settings");
     await confirm(page, "Configure");
     await waitForText(page, "Queue orders", "Concurrency: 7");

@@ -1,36 +1,49 @@
 /**
- * A queue's pause, settings and groups, and the links and requests that all queue views share.
+ * A queue's pause, settings, groups and tenants, and the links and requests that all queue views share.
  *
  * @module
  */
 import { h } from "preact";
 import { request, withQuery } from "./api.js";
-import { count, DAY_MS, exactDuration, pluralize, withDatabase } from "./format.js";
+import { count, DAY_MS, exactDuration, pluralize, timeOfDay, withDatabase } from "./format.js";
 import { toHex } from "./key_format.js";
-import { actionButton, field, table } from "./widgets.js";
+import { actionButton, detailed, field, table } from "./widgets.js";
 /** @import { Queue, QueueGroup, QueueSettings } from "../api_types.ts" */
+/** @import { tenantSettingsToJson, tenantToJson } from "../../../formats/mod.ts" */
 /** @import { App } from "./widgets.js" */
 /** @typedef {keyof typeof LABELS} State */
+/** @typedef {ReturnType<typeof tenantToJson>} Tenant */
 /**
- * @typedef {Pick<Queue, "db" | "name"> & { group?: string | null }} QueueName A queue, or one group in it.
+ * @typedef {Pick<Queue, "db" | "name"> & { tenant?: string, group?: string | null }} QueueName A queue, or
+ *   one tenant or group in it.
+ * @typedef {Partial<Queue & Tenant> & Omit<Tenant, "is_full">} Stats Those of a queue or a tenant.
+ * @typedef {Partial<QueueSettings & ReturnType<typeof tenantSettingsToJson>>} Settings Likewise.
  */
 
 export const LABELS = { ready: "Ready", delayed: "Delayed", claimed: "Claimed", failed: "Failed" };
 export const STATES = /** @type {State[]} */ (Object.keys(LABELS));
-export const LISTED_GROUPS = 20;
 /** The highest settings that a node accepts, in the form's units. Its own errors use the JSON API's. */
 const MAX_COUNT = 1_000_000_000;
 const MAX_WINDOW_SECONDS = 31_622_400;
 const MAX_RETENTION_DAYS = 36_525;
+const COUNT_SETTINGS = /** @type {const} */ (
+  ["concurrency", "group_concurrency", "max_jobs", "tenant_concurrency", "tenant_max_jobs"]
+);
+const RATE_SETTINGS = /** @type {const} */ (["rate_limit", "tenant_rate_limit"]);
 
 /** @param {QueueName} queue */
 export function formatName({ db, name }) {
   return withDatabase(name, db);
 }
 
-/** @param {QueueName} queue @param {State | "groups"} [state] @param {string} [cursor] */
-export function linkTo({ db, name, group }, state, cursor) {
-  return withQuery("#/queues", { db, name, group, state, cursor });
+/** Such as "queue mail" or "tenant acme of queue hooks". @param {QueueName} queue */
+export function formatTarget(queue) {
+  return `${queue.tenant ? `tenant ${queue.tenant} of ` : ""}queue ${formatName(queue)}`;
+}
+
+/** @param {QueueName} queue @param {State | "groups" | "tenants"} [state] @param {string} [cursor] */
+export function linkTo({ db, name, tenant, group }, state, cursor) {
+  return withQuery("#/queues", { db, name, tenant, group, state, cursor });
 }
 
 /** @param {QueueName} queue @param {string} operation */
@@ -44,94 +57,103 @@ export function post(queue, operation, json) {
   return request(apiPath(queue, operation), { method: "POST", json });
 }
 
-/** Names what keeps a queue's ready messages from starting, apart from its workers. @param {Queue} queue */
-export function formatHolds({ is_paused, is_at_limit, ready, waiting, blocked_groups }) {
+/**
+ * Names what holds back the messages of a queue or a tenant, apart from its workers.
+ * @param {Stats} stats
+ */
+export function formatHolds(stats) {
+  const { is_paused, paused_until, is_at_limit, is_full, ready, waiting, blocked_groups } = stats;
+  const tenants = (/** @type {number | undefined} */ total, /** @type {string} */ hold) =>
+    total && pluralize(total, `${hold} tenant`, `${hold} tenants`);
   return [
-    is_paused && "paused",
-    is_at_limit && ready > 0 && "at its limit",
+    is_paused && (paused_until ? `paused until ${timeOfDay(Date.parse(paused_until))}` : "paused"),
+    is_at_limit && ready > 0 && (is_full === undefined ? "at its limit" : "throttled"),
+    is_full && "full",
     waiting > 0 && `${count(waiting)} behind their group`,
     blocked_groups > 0 && pluralize(blocked_groups, "blocked group", "blocked groups"),
+    tenants(stats.paused_tenants, "paused"),
+    tenants(stats.throttled_tenants, "throttled"),
+    tenants(stats.full_tenants, "full"),
   ].filter(Boolean).join(", ");
 }
 
-/**
- * The queue's settings, with the buttons that change them.
- * @param {App} app
- * @param {Queue} queue
- * @param {QueueSettings} settings
- */
-export function queueControls(app, queue, settings) {
-  const { concurrency, group_concurrency, rate_limit, failed_retention_ms } = settings;
-  const text = [
-    `Concurrency: ${concurrency ? count(concurrency) : "no limit"}, and ${
-      count(group_concurrency)
-    } per group.`,
-    rate_limit && `Rate limit: ${count(rate_limit.max)} in ${exactDuration(rate_limit.window_ms)}.`,
+/** Whether a hold needs an operator, unlike a limit that is doing its job. @param {Stats} stats */
+function needsAttention({ is_paused, is_full, blocked_groups, paused_tenants, full_tenants }) {
+  return Boolean(is_paused || is_full || blocked_groups || paused_tenants || full_tenants);
+}
+
+/** @param {Settings} settings */
+function formatSettings(settings) {
+  const { concurrency, group_concurrency, rate_limit, max_jobs, failed_retention_ms } = settings;
+  const rate = (/** @type {Settings["rate_limit"]} */ limit) =>
+    limit && `${count(limit.max)} in ${exactDuration(limit.window_ms)}`;
+  const perTenant = [
+    settings.tenant_concurrency && `concurrency ${count(settings.tenant_concurrency)}`,
+    settings.tenant_rate_limit && `rate limit ${rate(settings.tenant_rate_limit)}`,
+    settings.tenant_max_jobs && `at most ${pluralize(settings.tenant_max_jobs, "job", "jobs")}`,
+  ].filter(Boolean).join(", ");
+  const perGroup = group_concurrency ? `, and ${count(group_concurrency)} per group` : "";
+  return [
+    `Concurrency: ${concurrency ? count(concurrency) : "no limit"}${perGroup}.`,
+    rate_limit && `Rate limit: ${rate(rate_limit)}.`,
+    max_jobs && `At most ${pluralize(max_jobs, "job", "jobs")}.`,
+    perTenant && `Each tenant: ${perTenant}.`,
     failed_retention_ms && `Failed messages are deleted after ${exactDuration(failed_retention_ms)}.`,
   ].filter(Boolean).join(" ");
-  const holds = formatHolds(queue);
+}
+
+/**
+ * The settings of a queue or a tenant, with the buttons that change them.
+ * @param {App} app @param {QueueName} queue @param {Stats} stats @param {Settings} settings
+ */
+export function queueControls(app, queue, stats, settings) {
+  const holds = formatHolds(stats);
   return [
     holds &&
-    h(
-      "p",
-      { class: queue.is_paused || queue.blocked_groups > 0 ? "notice" : "aside", role: "status" },
-      `Held back: ${holds}.`,
-    ),
+    h("p", { class: needsAttention(stats) ? "notice" : "aside", role: "status" }, `Held back: ${holds}.`),
     h(
       "div",
       { class: "toolbar" },
-      h("p", { class: "aside" }, text),
-      app.identity.role !== "read" && [pauseButton(app, queue), settingsButton(app, queue, settings)],
+      h("p", { class: "aside" }, formatSettings(settings)),
+      app.identity.role !== "read" && [pauseButton(app, queue, stats), settingsButton(app, queue, settings)],
     ),
   ];
 }
 
-/** @param {App} app @param {Queue} queue */
-function pauseButton(app, queue) {
-  const [label, operation, outcome, text] = queue.is_paused
+/** @param {App} app @param {QueueName} queue @param {Stats} stats */
+function pauseButton(app, queue, { is_paused }) {
+  const { tenant } = queue;
+  const [label, operation, outcome, text] = is_paused
     ? ["Resume", "resume", "resumed", "Idle workers start at once."]
-    : ["Pause", "pause", "paused", "No worker gets another job. Running jobs finish, and enqueues continue."];
-  const run = () => post(queue, operation, {}).then(() => `The queue is ${outcome}.`);
-  return actionButton(app, { label, title: `${label} queue ${formatName(queue)}?`, run }, text);
+    : [
+      "Pause",
+      "pause",
+      "paused",
+      "No worker gets another of its jobs. Running jobs finish, and enqueues continue.",
+    ];
+  const run = () =>
+    post(queue, operation, { tenant }).then(() => `The ${tenant ? "tenant" : "queue"} is ${outcome}.`);
+  return actionButton(app, { label, title: `${label} ${formatTarget(queue)}?`, run }, text);
 }
 
-/** @param {App} app @param {Queue} queue @param {QueueSettings} settings */
-function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit, failed_retention_ms }) {
+/** @param {App} app @param {QueueName} queue @param {Settings} settings */
+function settingsButton(app, queue, settings) {
+  const { tenant } = queue;
   const toText = (/** @type {number | null | undefined} */ value, unit = 1) => value ? `${value / unit}` : "";
   /** @type {Record<string, string>} */
-  const initial = {
-    concurrency: toText(concurrency),
-    group: toText(group_concurrency),
-    max: toText(rate_limit?.max),
-    window: toText(rate_limit?.window_ms ?? 1_000, 1_000),
-    retention: toText(failed_retention_ms, DAY_MS),
-  };
+  const initial = { retention: toText(settings.failed_retention_ms, DAY_MS) };
+  for (const name of COUNT_SETTINGS) initial[name] = toText(settings[name]);
+  for (const name of RATE_SETTINGS) {
+    initial[`${name}.max`] = toText(settings[name]?.max);
+    initial[`${name}.window`] = toText(settings[name]?.window_ms ?? 1_000, 1_000);
+  }
   /** @param {Record<string, string>} form */
   const run = async (form) => {
-    const isChanged = (/** @type {string} */ name) => form[name] !== initial[name];
-    const toNumber = (/** @type {string} */ name, unit = 1) =>
-      form[name] ? Math.round(Number(form[name]) * unit) : null;
-    // Send only what was edited, so that a change that another operator has made meanwhile stays.
-    const readRateLimit = async () => {
-      const stored = (await request(apiPath(queue, "settings"))).rate_limit;
-      const max = isChanged("max") ? toNumber("max") : stored?.max;
-      if (!max && !isChanged("max")) {
-        throw new Error('"Window in seconds" has no effect alone; also fill in "Starts per window"');
-      }
-      const windowMs = isChanged("window") ? toNumber("window", 1_000) : stored?.window_ms;
-      return max ? { max, window_ms: windowMs ?? 1_000 } : null;
-    };
-    await post(queue, "configure", {
-      ...isChanged("concurrency") && { concurrency: toNumber("concurrency") },
-      ...isChanged("group") && { group_concurrency: toNumber("group") },
-      ...(isChanged("max") || isChanged("window")) &&
-        { rate_limit: await readRateLimit() },
-      ...isChanged("retention") && { failed_retention_ms: toNumber("retention", DAY_MS) },
-    });
+    await post(queue, "configure", { tenant, ...await readChanges(queue, initial, form) });
     return "The settings are saved.";
   };
   /** @param {string} label @param {string} name @param {object} props @param {string} [hint] */
-  const input = (label, name, props, hint) =>
+  const input = (label, name, props = { placeholder: "No limit" }, hint) =>
     field(
       label,
       { name, type: "number", min: 1, max: MAX_COUNT, defaultValue: initial[name], ...props },
@@ -141,44 +163,151 @@ function settingsButton(app, queue, { concurrency, group_concurrency, rate_limit
   const fraction = (/** @type {string} */ name, /** @type {number} */ max) => (
     { min: Math.min(0.001, Number(initial[name] || 1)), max, step: "any" }
   );
+  /** @param {...import("preact").ComponentChild} inputs */
+  const row = (...inputs) => h("div", { class: "fields" }, ...inputs);
+  const rateRow = (/** @type {string} */ name) =>
+    row(
+      input("Starts per window", `${name}.max`),
+      input("Window in seconds", `${name}.window`, fraction(`${name}.window`, MAX_WINDOW_SECONDS)),
+    );
+  const tenantRows = (prefix = "") => [
+    row(input("Concurrency", `${prefix}concurrency`), input("Most jobs", `${prefix}max_jobs`)),
+    rateRow(`${prefix}rate_limit`),
+  ];
+  const action = { label: "Configure", title: `Settings of ${formatTarget(queue)}`, run };
+  if (tenant) {
+    return actionButton(
+      app,
+      action,
+      "An empty field restores the queue's setting for each tenant.",
+      ...tenantRows(),
+    );
+  }
   return actionButton(
     app,
-    { label: "Configure", title: `Settings of queue ${formatName(queue)}`, run },
+    action,
     "These hold for all workers together. An empty field restores the default.",
-    h(
-      "div",
-      { class: "fields" },
-      input("Concurrency", "concurrency", { placeholder: "No limit" }),
-      input("Concurrency per group", "group", { placeholder: "1" }),
+    row(
+      input("Concurrency", "concurrency"),
+      input("Concurrency per group", "group_concurrency", { placeholder: "1" }),
     ),
-    h(
-      "div",
-      { class: "fields" },
-      input("Starts per window", "max", { placeholder: "No limit" }),
-      input("Window in seconds", "window", fraction("window", MAX_WINDOW_SECONDS)),
-    ),
+    rateRow("rate_limit"),
     input(
       "Days to keep failed messages",
       "retention",
       fraction("retention", MAX_RETENTION_DAYS),
       "Older ones are deleted at once. This cannot be undone.",
     ),
+    h("fieldset", null, h("legend", null, "For each tenant"), ...tenantRows("tenant_")),
   );
+}
+
+/**
+ * Returns only the settings that were edited, so that what another operator has changed meanwhile stays.
+ * @param {QueueName} queue @param {Record<string, string>} initial @param {Record<string, string>} form
+ */
+async function readChanges(queue, initial, form) {
+  const isChanged = (/** @type {string} */ name) => name in form && form[name] !== initial[name];
+  const toNumber = (/** @type {string} */ name, unit = 1) =>
+    form[name] ? Math.round(Number(form[name]) * unit) : null;
+  /** @type {Record<string, unknown>} */
+  const changes = Object.fromEntries(COUNT_SETTINGS.filter(isChanged).map((name) => [name, toNumber(name)]));
+  if (isChanged("retention")) changes.failed_retention_ms = toNumber("retention", DAY_MS);
+  for (const name of RATE_SETTINGS) {
+    const [maxField, windowField] = [`${name}.max`, `${name}.window`];
+    if (!isChanged(maxField) && !isChanged(windowField)) continue;
+    const stored = (await request(apiPath(queue, "settings", { tenant: queue.tenant })))[name];
+    const max = isChanged(maxField) ? toNumber(maxField) : stored?.max;
+    if (!max && !isChanged(maxField)) {
+      throw new Error('"Window in seconds" has no effect alone; also fill in "Starts per window"');
+    }
+    const windowMs = isChanged(windowField) ? toNumber(windowField, 1_000) : stored?.window_ms;
+    changes[name] = max ? { max, window_ms: windowMs ?? 1_000 } : null;
+  }
+  return changes;
+}
+
+/** A warning in a dialog that deletes failed messages. @param {string} groups those that they block */
+export function unblockingNotice(groups) {
+  return h(
+    "p",
+    { class: "notice" },
+    `The next job of ${groups} will start, once no failed one is left in it.`,
+  );
+}
+
+/** @param {App} app @param {QueueName} queue @param {Stats} stats */
+export function retryAllButton(app, queue, { failed }, label = "Retry all") {
+  const format = (/** @type {number} */ total) => pluralize(total, "failed message", "failed messages");
+  return actionButton(app, {
+    label,
+    title: `Retry ${format(failed)} of ${formatTarget(queue)}?`,
+    run: () =>
+      post(queue, "retry-all", { tenant: queue.tenant }).then(({ count }) => `Retrying ${format(count)}.`),
+  }, "Each becomes ready, with all its attempts.");
+}
+
+/** @param {App} app @param {QueueName} queue @param {Stats} stats @param {State | "all"} state */
+export function purgeButton(app, queue, stats, state) {
+  const noun = state === "all" ? "message" : `${state} message`;
+  const format = (/** @type {number} */ total) => pluralize(total, noun, `${noun}s`);
+  const total = state === "all" ? STATES.reduce((sum, each) => sum + stats[each], 0) : stats[state];
+  return actionButton(
+    app,
+    {
+      label: "Purge",
+      title: `Delete ${format(total)} of ${formatTarget(queue)}?`,
+      destructive: true,
+      run: () =>
+        post(queue, "purge", { state, tenant: queue.tenant }).then(({ count }) =>
+          `Deleted ${format(count)}.`
+        ),
+    },
+    `This deletes all its ${noun}s, including any that arrive before you confirm. It cannot be undone.`,
+    state === "failed" && stats.blocked_groups > 0 && unblockingNotice("each blocked group"),
+  );
+}
+
+/**
+ * The columns that link to a row's messages: its name, and its count in each state.
+ * @template {Record<State, number> & { name: string }} Row
+ * @param {string} heading @param {(row: Row) => QueueName} locate
+ */
+function linkColumns(heading, locate) {
+  const link = (/** @type {Row} */ row, /** @type {State | undefined} */ state, /** @type {string} */ text) =>
+    h("a", { href: linkTo(locate(row), state) }, text);
+  return Object.fromEntries([
+    [heading, (/** @type {Row} */ row) => link(row, STATES.findLast((state) => row[state] > 0), row.name)],
+    ...STATES.map((state) => [
+      LABELS[state],
+      (/** @type {Row} */ row) => row[state] === 0 ? "0" : link(row, state, count(row[state])),
+    ]),
+  ]);
 }
 
 /** @param {QueueName} queue @param {QueueGroup[]} groups */
 export function groupTable({ db, name }, groups) {
-  const link = (
-    /** @type {QueueGroup} */ group,
-    /** @type {State | undefined} */ state,
-    /** @type {string} */ text,
-  ) => h("a", { href: linkTo({ db, name, group: group.name }, state) }, text);
-  return table(groups, ({ name }) => name, {
-    Group: (group) => link(group, STATES.findLast((state) => group[state] > 0), group.name),
-    ...Object.fromEntries(STATES.map((state) => [
-      LABELS[state],
-      (/** @type {QueueGroup} */ group) => group[state] === 0 ? "0" : link(group, state, count(group[state])),
-    ])),
+  const locate = (/** @type {QueueGroup} */ group) => (
+    { db, name, tenant: group.tenant ?? undefined, group: group.name }
+  );
+  const columns = linkColumns("Group", locate);
+  return table(groups, ({ tenant, name }) => JSON.stringify([tenant, name]), {
+    ...columns,
+    Group: (group) => detailed(columns.Group(group), group.tenant !== null && `tenant ${group.tenant}`),
     Blocked: ({ is_blocked }) => is_blocked ? h("strong", null, "Yes") : "No",
+  });
+}
+
+/** @param {App} app @param {QueueName} queue @param {Tenant[]} tenants */
+export function tenantTable(app, { db, name }, tenants) {
+  const locate = (/** @type {Tenant} */ tenant) => ({ db, name, tenant: tenant.name });
+  return table(tenants, ({ name }) => name, {
+    ...linkColumns("Tenant", locate),
+    "Held back": (tenant) => h(needsAttention(tenant) ? "strong" : "span", null, formatHolds(tenant) || "–"),
+    Actions: app.identity.role !== "read" && ((tenant) => [
+      pauseButton(app, locate(tenant), tenant),
+      tenant.failed > 0 && retryAllButton(app, locate(tenant), tenant, "Retry failed"),
+      STATES.some((state) => tenant[state] > 0) && purgeButton(app, locate(tenant), tenant, "all"),
+    ]),
   });
 }

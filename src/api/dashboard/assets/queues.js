@@ -1,6 +1,6 @@
 /**
- * The queue views: the list of queues, the messages and groups of one queue, and the lookup of a message by
- * its id.
+ * The queue views: the list of queues, the messages, groups and tenants of one queue, and the lookup of a
+ * message by its id.
  *
  * @module
  */
@@ -11,6 +11,8 @@ import { count, duration, pluralize, size, timeOfDay } from "./format.js";
 import { POLL_MS, useInventory } from "./inventory.js";
 import {
   actionButton,
+  ActionDialog,
+  button,
   card,
   detailed,
   errorMessage,
@@ -24,20 +26,26 @@ import {
   apiPath,
   formatHolds,
   formatName,
+  formatTarget,
   groupTable,
   LABELS,
   linkTo,
-  LISTED_GROUPS,
   post,
+  purgeButton,
   queueControls,
+  retryAllButton,
   STATES,
+  tenantTable,
+  unblockingNotice,
 } from "./queue_controls.js";
-/** @import { Queue, QueuedMessage, QueueGroup, QueueMinute, QueueSettings } from "../api_types.ts" */
+/** @import { Queue, QueuedMessage, QueueMinute, QueueSettings } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
-/** @import { QueueName, State } from "./queue_controls.js" */
+/** @import { QueueName, State, Stats } from "./queue_controls.js" */
+/** @typedef {QueuedMessage & { tenant: string | null }} Job */
 
 const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
 const PAGE_MESSAGES = 20;
+const LISTED_ROWS = 20;
 const PREVIEW_LENGTH = 300;
 /**
  * How long a ready message must wait before the dashboard warns that no worker is taking it. A free worker
@@ -66,7 +74,8 @@ const ACTIVITY_CHART = {
 /** @param {App} app */
 export function Queues(app) {
   if (!app.query.has("name")) return h(QueueList, app);
-  if (app.query.get("state") === "groups") return h(Groups, app);
+  const kind = app.query.get("state");
+  if (kind === "groups" || kind === "tenants") return h(Subdivisions, { ...app, kind });
   return h(app.query.has("id") ? Lookup : Messages, app);
 }
 
@@ -76,8 +85,8 @@ function linkToMessage({ db, name }, id) {
 }
 
 /**
- * Names the queues that are nearly full, paused, or have failed messages or blocked groups, among those that
- * the viewer can read.
+ * Names the queues that are nearly full, paused, or have failed messages, blocked groups or stopped tenants,
+ * among those that the viewer can read.
  * @param {App} app
  */
 export function QueueNotices({ paused }) {
@@ -87,6 +96,9 @@ export function QueueNotices({ paused }) {
   const failing = queues.filter(({ failed }) => failed > 0);
   const failedCount = failing.reduce((sum, { failed }) => sum + failed, 0);
   const blocked = queues.filter(({ blocked_groups }) => blocked_groups > 0);
+  const withStoppedTenants = queues.filter(({ paused_tenants, full_tenants }) =>
+    paused_tenants + full_tenants > 0
+  );
   const blockedCount = blocked.reduce((sum, { blocked_groups }) => sum + blocked_groups, 0);
   return [
     queueNotice(
@@ -102,6 +114,10 @@ export function QueueNotices({ paused }) {
     queueNotice(
       `${pluralize(stopped.length, "queue is", "queues are")} paused`,
       stopped.map((queue) => h("a", { href: linkTo(queue, "ready") }, formatName(queue))),
+    ),
+    queueNotice(
+      `${pluralize(withStoppedTenants.length, "queue has", "queues have")} paused or full tenants`,
+      withStoppedTenants.map((queue) => h("a", { href: linkTo(queue, "tenants") }, formatName(queue))),
     ),
     queueNotice(
       `${pluralize(failedCount, "queue message has", "queue messages have")} failed`,
@@ -218,9 +234,10 @@ function QueueList(app) {
  */
 function unattendedNotice({ paused }, queue) {
   const { age_ms, claimed, completed, failed_attempts } = queue;
-  if (paused || age_ms === null || queue.is_paused || queue.is_at_limit || queue.waiting === queue.ready) {
-    return null;
-  }
+  // The counts do not say how many of the ready messages a tenant's pause or limit holds back.
+  const mayBeHeld = queue.is_paused || queue.is_at_limit ||
+    queue.paused_tenants + queue.throttled_tenants > 0;
+  if (paused || age_ms === null || mayBeHeld || queue.waiting === queue.ready) return null;
   const text = claimed === 0
     ? "No worker is taking the ready messages."
     : "No worker is free for the ready messages.";
@@ -268,7 +285,7 @@ function Lookup(app) {
   const queue = { db: query.get("db"), name: query.get("name") ?? "" };
   const id = query.get("id") ?? "";
   const path = apiPath(queue, `messages/${encodeURIComponent(id)}`, { full_preview: true });
-  /** @param {AbortSignal} signal @returns {Promise<QueuedMessage | null>} */
+  /** @param {AbortSignal} signal @returns {Promise<Job | null>} */
   const loadMessage = (signal) =>
     request(path, { signal }).catch((error) => {
       if (error instanceof ApiError && error.status === 404) return null;
@@ -293,11 +310,11 @@ function Lookup(app) {
 }
 
 /**
- * The tabs of a queue, or of one group in it.
- * @param {QueueName} queue @param {State | "groups"} current @param {Queue} [stats]
+ * The tabs of a queue, or of one tenant or group in it.
+ * @param {QueueName} queue @param {State | "groups" | "tenants"} current @param {Stats} [stats]
  */
 function stateTabs(queue, current, stats) {
-  /** @param {State | "groups"} tab @param {...import("preact").ComponentChild} text */
+  /** @param {typeof current} tab @param {...import("preact").ComponentChild} text */
   const link = (tab, ...text) =>
     h("a", { href: linkTo(queue, tab), "aria-current": tab === current && "page" }, ...text);
   return h(
@@ -305,44 +322,84 @@ function stateTabs(queue, current, stats) {
     { class: "tabs", "aria-label": "Message states" },
     STATES.map((tab) => link(tab, LABELS[tab], stats && !queue.group && ` ${count(stats[tab])}`)),
     !queue.group && link("groups", "Groups"),
+    !queue.group && !queue.tenant && link("tenants", "Tenants"),
   );
 }
 
+/** @param {URLSearchParams} query @returns {QueueName} */
+function parseQueueName(query) {
+  const tenant = query.get("tenant") || undefined;
+  return { db: query.get("db"), name: query.get("name") ?? "", tenant, group: query.get("group") };
+}
+
 /**
- * The view of a queue's blocked groups, followed by its largest ones. It polls slowly, because the node reads
- * the counts of every group.
- * @param {App} app
+ * Loads the statistics and settings of the `whole` queue, and those of the tenant or queue that is `shown`.
+ * @param {QueueName} queue @param {AbortSignal} signal
  */
-function Groups(app) {
-  const { query, paused } = app;
-  const queue = { db: query.get("db"), name: query.get("name") ?? "" };
-  const paths = [true, false].map((blocked) => apiPath(queue, "groups", { blocked, limit: LISTED_GROUPS }));
+async function loadSummary(queue, signal) {
+  const load = async (tenant = "") => {
+    const paths = ["stats", "settings"].map((operation) => apiPath(queue, operation, { tenant }));
+    const [stats, settings] = await Promise.all(paths.map((path) => request(path, { signal })));
+    return { stats, settings };
+  };
+  const [whole, tenant] = await Promise.all([load(), queue.tenant && load(queue.tenant)]);
+  return { whole, shown: tenant || whole };
+}
+
+/**
+ * Says that a view shows only one tenant or group, and links to the view without that filter.
+ * @param {QueueName} queue @param {"tenant" | "group"} filter @param {State | "groups"} tab
+ */
+function filterLine(queue, filter, tab, remark = "") {
+  const href = linkTo({ ...queue, group: null, [filter]: undefined }, tab);
+  return queue[filter] &&
+    h(
+      "p",
+      null,
+      `Only ${filter} `,
+      h("strong", null, queue[filter]),
+      `. ${remark}`,
+      h("a", { href }, "Show all"),
+    );
+}
+
+/**
+ * The view of a queue's held groups or tenants, followed by its largest ones. It polls slowly, because the
+ * node reads the counts of all of them.
+ * @param {App & { kind: "groups" | "tenants" }} app
+ */
+function Subdivisions(app) {
+  const { kind, query, paused } = app;
+  const { db, name, tenant } = parseQueueName(query);
+  const queue = kind === "groups" ? { db, name, tenant } : { db, name };
+  const held = kind === "groups" ? "blocked" : "held";
+  const paths = [true, false].map((only) =>
+    apiPath(queue, kind, { tenant: queue.tenant, [held]: only, limit: LISTED_ROWS })
+  );
   const result = useLiveData(paths.join(), {
     load: (signal) =>
-      Promise.all(
-        [apiPath(queue, "stats"), apiPath(queue, "settings"), ...paths].map((path) =>
-          request(path, { signal })
-        ),
-      ),
+      Promise.all([loadSummary(queue, signal), ...paths.map((path) => request(path, { signal }))]),
     pollMs: NOTICE_POLL_MS,
     paused,
   });
-  const [stats, settings, ...pages] = result.data ?? [];
-  /** @type {QueueGroup[]} */
-  const listed = pages.flatMap(({ groups }) => groups);
-  const groups = [...new Map(listed.map((group) => [group.name, group])).values()];
+  const [summary, ...pages] = result.data ?? [];
+  const shown = summary?.shown;
+  const listed = pages.flatMap((page) => page[kind]);
+  const rows = [...new Map(listed.map((row) => [JSON.stringify([row.tenant, row.name]), row])).values()];
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
-    stats && queueControls(app, stats, settings),
-    h("div", { class: "toolbar" }, stateTabs(queue, "groups", stats)),
+    filterLine(queue, "tenant", "groups"),
+    shown && queueControls(app, queue, shown.stats, shown.settings),
+    h("div", { class: "toolbar" }, stateTabs(queue, kind, shown?.stats)),
     loadingState(app, result),
-    stats && (groups.length === 0 ? placeholder("No message has a group.") : groupTable(queue, groups)),
-    groups.length >= LISTED_GROUPS &&
+    shown && rows.length === 0 && placeholder(`No message has a ${kind === "groups" ? "group" : "tenant"}.`),
+    rows.length > 0 && (kind === "groups" ? groupTable(queue, rows) : tenantTable(app, queue, rows)),
+    rows.length >= LISTED_ROWS &&
       h(
         "p",
         { class: "aside" },
-        `Only the ${LISTED_GROUPS} largest groups and the ${LISTED_GROUPS} largest blocked ones are listed.`,
+        `Only the ${LISTED_ROWS} largest ${kind} and the ${LISTED_ROWS} largest ${held} ones are listed.`,
       ),
   );
 }
@@ -350,10 +407,11 @@ function Groups(app) {
 /** @param {App} app */
 function Messages(app) {
   const { query, paused } = app;
-  const queue = { db: query.get("db"), name: query.get("name") ?? "", group: query.get("group") };
+  const queue = parseQueueName(query);
   const state = STATES.find((state) => state === query.get("state")) ?? "failed";
   const path = apiPath(queue, "messages", {
     state,
+    tenant: queue.tenant,
     group: queue.group,
     cursor: query.get("cursor"),
     limit: PAGE_MESSAGES,
@@ -363,43 +421,41 @@ function Messages(app) {
   const result = useLiveData(path, {
     load: (signal) =>
       Promise.all([
-        request(apiPath(queue, "stats"), { signal }),
+        loadSummary(queue, signal),
         request(path, { signal }),
-        request(apiPath(queue, "activity"), { signal }),
-        request(apiPath(queue, "settings"), { signal }),
+        !queue.tenant && request(apiPath(queue, "activity"), { signal }),
       ]),
     pollMs: POLL_MS,
     paused,
   });
-  const [stats, page, activity, settings] = result.data ?? [];
+  const [summary, page, activity] = result.data ?? [];
+  const { stats, settings } = summary?.whole ?? {};
+  const shown = summary?.shown;
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
     stats && sizeLine(stats),
     stats && unattendedNotice(app, stats),
-    stats && queueControls(app, stats, settings),
+    filterLine(queue, "tenant", state, stats?.is_paused ? "The whole queue is paused. " : ""),
+    shown && queueControls(app, queue, shown.stats, shown.settings),
     activity && activityChart(stats, activity.minutes),
     messageSearch(queue),
-    queue.group &&
-      h(
-        "p",
-        null,
-        "Only group ",
-        h("strong", null, queue.group),
-        ". ",
-        h("a", { href: linkTo({ ...queue, group: null }, state) }, "Show all"),
-      ),
+    filterLine(queue, "group", state),
     h(
       "div",
       { class: "toolbar" },
-      stateTabs(queue, state, stats),
-      app.identity.role !== "read" &&
+      stateTabs(queue, state, shown?.stats),
+      app.identity.role !== "read" && shown &&
         (queue.group
           ? page?.messages.length > 0 && purgeGroupButton(app, queue, settings, state)
-          : stats?.[state] > 0 && bulkActions(app, stats, state)),
+          : shown.stats[state] > 0 &&
+            [
+              state === "failed" && retryAllButton(app, queue, shown.stats),
+              purgeButton(app, queue, shown.stats, state),
+            ]),
     ),
     loadingState(app, result),
-    state === "failed" && stats?.dropped > 0 &&
+    state === "failed" && !queue.tenant && stats?.dropped > 0 &&
       h(
         "p",
         { class: "notice" },
@@ -460,11 +516,17 @@ function FoldedPayload({ queue, message: { id, preview } }) {
 
 /** @param {QueueName} queue @param {string} id @param {AbortSignal} signal @returns {Promise<string>} */
 async function loadPayload(queue, id, signal) {
+  return await loadExactJson(queue, id, signal) ??
+    (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
+}
+
+/**
+ * Returns a payload as JSON text, or undefined if that would lose types, and show a Date as a string.
+ * @param {QueueName} queue @param {string} id @param {AbortSignal} [signal]
+ */
+async function loadExactJson(queue, id, signal) {
   const { json, v8 } = await request(apiPath(queue, `messages/${id}`), { signal });
-  // Show the JSON only if it is exact. If the response also has a `v8` encoding, the JSON has lost types, and
-  // would show a Date as a string.
-  if (json !== undefined && v8 === undefined) return JSON.stringify(json, null, 2);
-  return (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
+  return json !== undefined && v8 === undefined ? JSON.stringify(json, null, 2) : undefined;
 }
 
 /**
@@ -488,18 +550,9 @@ function blocksGroup({ group_concurrency }, state) {
   return state === "failed" && group_concurrency === 1;
 }
 
-/** A warning in a dialog that deletes failed messages. @param {string} groups those that they block */
-function unblockingNotice(groups) {
-  return h(
-    "p",
-    { class: "notice" },
-    `The next job of ${groups} will start, once no failed one is left in it.`,
-  );
-}
-
 /**
  * @param {App} app @param {QueueName} queue @param {QueueSettings} settings
- * @param {State} state @param {QueuedMessage[]} messages
+ * @param {State} state @param {Job[]} messages
  */
 function messageTable(app, queue, settings, state, messages) {
   const describe = (/** @type {string} */ id) => `message ${id} of queue ${formatName(queue)}`;
@@ -509,14 +562,8 @@ function messageTable(app, queue, settings, state, messages) {
     ) => [
       h(FoldedPayload, { queue, message }),
       h("small", null, h("a", { href: linkToMessage(queue, message.id) }, message.id)),
-      // A group's name can be a URL, which would leave no width for the error in a column of its own.
-      message.group !== null &&
-      h(
-        "small",
-        { class: "group" },
-        "Group ",
-        h("a", { href: linkTo({ ...queue, group: message.group }, state) }, message.group),
-      ),
+      // A name can be a URL, which would leave no width for the error in a column of its own.
+      ...nameLines({ ...queue, tenant: message.tenant ?? undefined, group: message.group }, state),
     ],
     Priority: messages.some(({ priority }) => priority !== 0) && (({ priority }) => priority),
     Attempts: ({ attempts }) => count(attempts),
@@ -528,6 +575,11 @@ function messageTable(app, queue, settings, state, messages) {
         title: `Retry ${describe(id)}?`,
         run: () => post(queue, "retry", { id }).then(() => "The message is ready again."),
       }, "It becomes ready, with all its attempts."),
+      state === "failed" &&
+      button(
+        "Edit",
+        () => editMessage(app, queue, id).catch(({ message }) => app.notify(`Failed: ${message}`)),
+      ),
       state === "delayed" && actionButton(app, {
         label: "Run now",
         title: `Run ${describe(id)} now?`,
@@ -548,44 +600,63 @@ function messageTable(app, queue, settings, state, messages) {
   });
 }
 
-/** @param {App} app @param {Queue} queue @param {State} state */
-function bulkActions(app, queue, state) {
-  const format = (/** @type {number} */ total) => pluralize(total, `${state} message`, `${state} messages`);
+/** Links to the tenant and the group of a message. @param {QueueName} queue @param {State} state */
+function nameLines(queue, state) {
+  const line = (/** @type {string} */ label, /** @type {string} */ name, /** @type {QueueName} */ target) =>
+    h("small", { class: "group" }, label, h("a", { href: linkTo(target, state) }, name));
   return [
-    state === "failed" && actionButton(app, {
-      label: "Retry all",
-      title: `Retry ${format(queue.failed)} of queue ${formatName(queue)}?`,
-      run: () => post(queue, "retry-all", {}).then(({ count }) => `Retrying ${format(count)}.`),
-    }, "Each becomes ready, with all its attempts."),
-    actionButton(
-      app,
-      {
-        label: "Purge",
-        title: `Delete ${format(queue[state])} of queue ${formatName(queue)}?`,
-        destructive: true,
-        run: () => post(queue, "purge", { state }).then(({ count }) => `Deleted ${format(count)}.`),
-      },
-      `This deletes all its ${state} messages, including any that arrive meanwhile. It cannot be undone.`,
-      state === "failed" && queue.blocked_groups > 0 && unblockingNotice("each blocked group"),
-    ),
+    queue.tenant && line("Tenant ", queue.tenant, { ...queue, group: null }),
+    queue.group && line("Group ", queue.group, queue),
   ];
+}
+
+/**
+ * Opens a failed message in an editor. Its listing has only a preview, so whether it is exact as JSON is not
+ * known before.
+ * @param {App} app @param {QueueName} queue @param {string} id
+ */
+async function editMessage(app, queue, id) {
+  const defaultValue = await loadExactJson(queue, id);
+  if (defaultValue === undefined) {
+    return app.notify(
+      "This message is not exact as JSON. Change it with queue.update().",
+    );
+  }
+  /** @param {Record<string, string>} form */
+  const run = async ({ text = "" }) => {
+    JSON.parse(text);
+    // Send the text as it was typed, so that the node can refuse a number that parsing would round.
+    await request(apiPath(queue, "update"), { method: "POST", body: `{"id":"${id}","json":${text}}` });
+    return "The message is saved.";
+  };
+  app.showDialog(h(
+    ActionDialog,
+    { app, label: "Save", title: `Edit message ${id} of queue ${formatName(queue)}`, run },
+    h("p", null, "The job keeps its place, and stays failed until you retry it."),
+    h(
+      "label",
+      { class: "field" },
+      "JSON",
+      h("textarea", { name: "text", rows: 12, spellcheck: false, defaultValue }),
+    ),
+  ));
 }
 
 /** @param {App} app @param {QueueName} queue @param {QueueSettings} settings @param {State} state */
 function purgeGroupButton(app, queue, settings, state) {
-  const { group } = queue;
+  const { tenant, group } = queue;
   return actionButton(
     app,
     {
       label: "Purge",
-      title: `Delete the ${state} messages of group ${group} in queue ${formatName(queue)}?`,
+      title: `Delete the ${state} messages of group ${group} in ${formatTarget(queue)}?`,
       destructive: true,
       run: () =>
-        post(queue, "purge", { state, group }).then(({ count }) =>
+        post(queue, "purge", { state, tenant, group }).then(({ count }) =>
           `Deleted ${pluralize(count, "message", "messages")}.`
         ),
     },
-    "This includes any that arrive meanwhile. It cannot be undone.",
+    "This includes any that arrive before you confirm. It cannot be undone.",
     blocksGroup(settings, state) && unblockingNotice(`group ${group}`),
   );
 }
