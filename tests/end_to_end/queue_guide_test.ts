@@ -338,6 +338,70 @@ testOnProcesses(
   },
 );
 
+testOnProcesses("an operator finds, pauses, limits, repairs and purges a tenant with the CLI", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const hooks = client.queue("hooks");
+  const { id } = await hooks.enqueue("bad", { tenant: "acme", group: "a", backoffScheduleMs: [] });
+  await hooks.enqueue("bad", { tenant: "globex", backoffScheduleMs: [] });
+  await hooks.tenant("globex").configure({ rateLimit: { max: 1, windowMs: 3_600_000 } });
+  const stop = new AbortController();
+  const listening = hooks.listen(() => Promise.reject("expected"), { signal: stop.signal, onError() {} });
+  await eventually("the failures", WAIT_TIMEOUT_MS, async () => (await hooks.stats()).failed === 2);
+  stop.abort();
+  await listening;
+  const debounce = "--tenant acme --group a --dedup-id x --dedup-until started --replace";
+  let transcript = "";
+  for (
+    const line of [
+      `queue enqueue hooks 1 ${debounce}`,
+      `queue enqueue hooks 2 ${debounce}`,
+      "queue enqueue hooks 3 --group a",
+      `queue update hooks ${id} good --as text`,
+      `queue get hooks ${id}`,
+      "queue retry hooks --all --tenant globex",
+      "queue configure hooks --tenant-concurrency 10 --tenant-rate-limit 5/1s --tenant-max-jobs 100",
+      "queue configure hooks --tenant acme --max-jobs 2",
+      "queue pause hooks --tenant acme --for 1h",
+      "queue stats hooks",
+      "queue stats hooks --tenant globex",
+      "queue tenants hooks --held",
+      "queue groups hooks",
+      "queue groups hooks --tenant acme",
+      "queue list hooks --tenant acme",
+      "queue resume hooks --tenant acme",
+      "queue resume hooks --tenant acne",
+      "queue resume hooks --db shop",
+      "queue resume hoks",
+      "queue pause hoks --json",
+      "queue resume hoks",
+      "queue configure reports --concurrency 1",
+      "queue purge hooks --tenant=",
+      "queue purge hooks --tenant acme --group b",
+      "queue purge hooks --tenant acme",
+      "queue list hooks",
+      `queue update hooks ${id} 1`,
+      `queue retry hooks ${id} --tenant acme`,
+      "queue stats --tenant acme",
+      "queue configure hooks --max-jobs 1",
+      "queue configure hooks --tenant acme --group-concurrency 2",
+      "queue enqueue hooks 1 --replace",
+    ]
+  ) {
+    let asked = "";
+    const prompt = (question: string) => (asked = `${question}\n`, "yes");
+    const { out, err } = await runWith(
+      { canPrompt: true, prompt },
+      ...line.split(" "),
+      ...serverOptions(cluster),
+    );
+    const shown = line === "explain" ? out.match(/^.*tenant.*$/gim)?.join("\n") : asked + out + err;
+    transcript += `${normalize(`$ drafty ${line}\n${shown}`.replaceAll(/ [\d.]+ m?s\b/g, " N"))}\n\n`;
+  }
+  goldenFile(import.meta, expected)("tenants", transcript);
+});
+
 testOnProcesses("the queue guide's examples of groups, deduplication and limits work", async () => {
   await using cluster = new HttpCluster(1);
   await cluster.start(1);

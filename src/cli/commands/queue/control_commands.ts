@@ -1,46 +1,61 @@
 /**
- * The `drafty queue` commands for a queue's pause, settings and groups.
+ * The `drafty queue` commands for pauses, settings, groups and tenants.
  *
  * @module
  */
 import { MAX_LISTED_GROUPS, MAX_QUEUE_DELAY_MS } from "../../../../packraft/mod.ts";
 import {
+  checkedDatabase,
+  createQueueCalls,
+  findQueues,
   MAX_FAILED_RETENTION_MS,
   MAX_QUEUE_LIMIT,
-  type QueueSettings,
+  type QueueCalls,
   type RateLimit,
+  type TenantStats,
 } from "../../../calls/mod.ts";
-import type { Queue } from "../../../client/mod.ts";
+import type { Queue, Tenant } from "../../../client/mod.ts";
 import { QUEUE_STATES } from "../../../encodings/mod.ts";
-import { groupToJson, settingsToJson } from "../../../formats/mod.ts";
+import { groupToJson, settingsToJson, tenantSettingsToJson, tenantToJson } from "../../../formats/mod.ts";
+import { formatDuration } from "../../../text/mod.ts";
 import { flag, option, type Parser } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
-import { UsageError } from "../../errors.ts";
+import { nearest, suggestion, UsageError } from "../../errors.ts";
 import { printable } from "../../formats/render.ts";
 import type { Result } from "../../output.ts";
+import type { CliIo } from "../../terminal/io.ts";
 import { table } from "../../terminal/table.ts";
 import { duration, integer, rejectValue, toDurationText } from "../../values.ts";
-import { openDatabase } from "../client/connection.ts";
+import { ignoreForbidden, openDatabase } from "../client/connection.ts";
+import { formatHolds, formatPauseEnd } from "./tenant_holds.ts";
 
 export const db = option("NAME", "the queue's database; Deno KV uses the queue default in --db default");
+export const tenant = option("NAME", "only this tenant");
 export type QueueContext = ClientContext<{ db: typeof db }>;
+type TenantContext = ClientContext<{ db: typeof db; tenant: typeof tenant }>;
+/** The most names that are read to find the one that was meant. */
+const MAX_CANDIDATES = 1_000;
 const parseLimit = integer(1, MAX_QUEUE_LIMIT);
 
 const pause = defineClientCommand({
   name: "queue pause",
   summary: "stop all workers from claiming jobs",
   parameters: ["QUEUE"],
-  options: { db },
-  details: "Running jobs finish, and enqueues continue.",
-  examples: ["drafty queue pause mail"],
+  options: {
+    for: option("TIME", "end the pause after this time, of up to 366d", duration(1, MAX_QUEUE_DELAY_MS)),
+    tenant,
+    db,
+  },
+  details: "Running jobs finish, and enqueues continue. --for never shortens a pause that is in force.",
+  examples: ["drafty queue pause mail", "drafty queue pause hooks --tenant acme --for 10m"],
   async run(context) {
-    const queue = openQueue(context);
-    await queue.pause();
-    // The counts show if the name was mistyped, since any name can be paused.
-    const { ready, claimed } = await queue.stats();
+    const jobs = openJobs(context);
+    await changeAnyName(context, () => jobs.pause({ forMs: context.args.for }));
+    const stats = await jobs.stats();
+    const counts = `${stats.ready} ready, ${stats.claimed} still running`;
     return {
       json: { ok: true },
-      text: `paused ${printable(queue.name)}: ${ready} ready, ${claimed} still running\n`,
+      text: `paused ${formatTarget(context)}${formatPauseEnd(stats)}: ${counts}\n`,
     };
   },
 });
@@ -49,18 +64,18 @@ const resume = defineClientCommand({
   name: "queue resume",
   summary: "end a pause",
   parameters: ["QUEUE"],
-  options: { db },
-  examples: ["drafty queue resume mail"],
+  options: { tenant, db },
+  details: "Resuming a queue leaves its paused tenants paused.",
+  examples: ["drafty queue resume mail", "drafty queue resume hooks --tenant acme"],
   async run(context) {
-    const queue = openQueue(context);
-    await queue.resume();
-    return { json: { ok: true }, text: `resumed ${printable(queue.name)}\n` };
+    await changeAnyName(context, () => openJobs(context).resume());
+    return { json: { ok: true }, text: `resumed ${formatTarget(context)}\n` };
   },
 });
 
 const configure = defineClientCommand({
   name: "queue configure",
-  summary: "change a queue's limits, or how long it keeps failed jobs",
+  summary: "change the limits of a queue or a tenant, or how long failed jobs are kept",
   parameters: ["QUEUE"],
   options: {
     concurrency: option("N", "the most jobs that run at a time (default: no limit)", orDefault(parseLimit)),
@@ -75,38 +90,58 @@ const configure = defineClientCommand({
       "delete jobs that failed this long ago (default: never, or 14d for Deno KV)",
       orDefault(duration(1, MAX_FAILED_RETENTION_MS)),
     ),
+    "tenant-concurrency": option("N", "--concurrency for each tenant", orDefault(parseLimit)),
+    "tenant-rate-limit": option("N/TIME", "--rate-limit for each tenant", orDefault(parseRate)),
+    "tenant-max-jobs": option("N", "--max-jobs for each tenant", orDefault(parseLimit)),
+    tenant: option("NAME", "change this tenant's own --concurrency, --rate-limit or --max-jobs"),
+    "max-jobs": option("N", "the most jobs that the tenant has (default: no limit)", orDefault(parseLimit)),
     db,
   },
   details: `Changes only the settings that you name, for all workers together. The value default restores a
-setting's default. A new retention also applies to the jobs that have already failed.`,
+setting's default, which for a tenant is the queue's setting for each tenant. A new retention also applies
+to the jobs that have already failed.`,
   examples: [
     "drafty queue configure mail --concurrency 50 --rate-limit 100/1s",
     "drafty queue configure mail --rate-limit default",
+    "drafty queue configure hooks --tenant-concurrency 10 --tenant-max-jobs 100000",
+    "drafty queue configure hooks --tenant acme --concurrency 50",
   ],
   async run(context) {
     const { args } = context;
-    const changes = {
-      concurrency: args.concurrency?.value,
+    const shared = { concurrency: args.concurrency?.value, rateLimit: args["rate-limit"]?.value };
+    const maxJobs = args["max-jobs"]?.value;
+    const queueOnly = {
       groupConcurrency: args["group-concurrency"]?.value,
-      rateLimit: args["rate-limit"]?.value,
       failedRetentionMs: args["failed-retention"]?.value,
+      tenantConcurrency: args["tenant-concurrency"]?.value,
+      tenantRateLimit: args["tenant-rate-limit"]?.value,
+      tenantMaxJobs: args["tenant-max-jobs"]?.value,
     };
-    if (Object.values(changes).every((value) => value === undefined)) {
+    const isEmpty = (changes: object) => Object.values(changes).every((value) => value === undefined);
+    if (args.tenant === undefined && maxJobs !== undefined) {
+      throw new UsageError("--max-jobs requires --tenant; to limit each tenant, use --tenant-max-jobs");
+    }
+    if (args.tenant !== undefined && !isEmpty(queueOnly)) {
+      throw new UsageError(
+        "a tenant has only --concurrency, --rate-limit and --max-jobs; set the others without --tenant",
+      );
+    }
+    const changes = args.tenant === undefined ? { ...shared, ...queueOnly } : { ...shared, maxJobs };
+    if (isEmpty(changes)) {
       throw new UsageError("queue configure requires a setting to change; drafty queue settings shows them");
     }
-    const queue = openQueue(context);
-    await queue.configure(changes);
-    return formatSettings(await queue.settings());
+    await changeAnyName(context, () => openJobs(context).configure(changes));
+    return await showSettings(context);
   },
 });
 
 const settings = defineClientCommand({
   name: "queue settings",
-  summary: "show a queue's settings, and whether it is paused",
+  summary: "show the settings of a queue or a tenant, and whether it is paused",
   parameters: ["QUEUE"],
-  options: { db },
-  examples: ["drafty queue settings mail"],
-  run: async (context) => formatSettings(await openQueue(context).settings()),
+  options: { tenant, db },
+  examples: ["drafty queue settings mail", "drafty queue settings hooks --tenant acme"],
+  run: showSettings,
 });
 
 const groups = defineClientCommand({
@@ -116,15 +151,18 @@ const groups = defineClientCommand({
   options: {
     blocked: flag("only groups that a failed job blocks"),
     limit: option("N", "maximum number of groups (default: 100)", integer(1, MAX_LISTED_GROUPS)),
+    tenant,
     db,
   },
   details: "A blocked group starts no job until its failed one is retried or cancelled.",
   examples: ["drafty queue groups orders --blocked"],
   async run(context) {
     const { io, args: { blocked, limit } } = context;
-    const found = await openQueue(context).groups({ blocked, limit });
+    const found = await openJobs(context).groups({ blocked, limit });
+    const hasTenants = found.some(({ tenant }) => tenant !== undefined);
     const rows = found.map((group) => [
       printable(group.name),
+      ...hasTenants ? [printable(group.tenant ?? "-")] : [],
       ...QUEUE_STATES.map((state) => group[state]),
       group.isBlocked ? "yes" : "no",
     ]);
@@ -132,15 +170,108 @@ const groups = defineClientCommand({
       json: found.map(groupToJson),
       text: rows.length === 0
         ? `no ${blocked ? "blocked " : ""}groups\n`
-        : table(["group", ...QUEUE_STATES, "blocked"], rows, io),
+        : table(["group", ...hasTenants ? ["tenant"] : [], ...QUEUE_STATES, "blocked"], rows, io),
     };
   },
 });
 
-export const CONTROL_COMMANDS = [pause, resume, configure, settings, groups];
+const tenants = defineClientCommand({
+  name: "queue tenants",
+  summary: "list the tenants with the most jobs, and what holds them back",
+  parameters: ["QUEUE"],
+  options: {
+    held: flag("only tenants that are paused, throttled, full or blocked"),
+    limit: option("N", "maximum number of tenants (default: 100)", integer(1, MAX_LISTED_GROUPS)),
+    db,
+  },
+  details: `A throttled tenant has ready jobs, but is at its concurrency or rate limit. A full one has as many
+jobs as it may, and rejects enqueues.`,
+  examples: ["drafty queue tenants hooks --held"],
+  async run(context) {
+    const { io, args: { held, limit } } = context;
+    const found = await openQueue(context).tenants({ held, limit });
+    return {
+      json: found.map((each) => tenantToJson(each, Date.now())),
+      text: found.length === 0 ? `no ${held ? "held " : ""}tenants\n` : formatTenants(found, io),
+    };
+  },
+});
+
+export const CONTROL_COMMANDS = [pause, resume, configure, settings, groups, tenants];
 
 export function openQueue(context: QueueContext): Queue {
   return openDatabase(context, context.args.db).queue(context.words[0]);
+}
+
+/** Opens the tenant that `--tenant` names, or else the whole queue. */
+export function openJobs(context: TenantContext): Queue | Tenant {
+  const { tenant } = context.args;
+  return tenant === undefined ? openQueue(context) : openQueue(context).tenant(tenant);
+}
+
+/**
+ * Opens the queue that the command names, for working with messages in their encoded form. A `Queue` would
+ * deserialize messages, which is unsafe for untrusted ones, and cannot write raw bytes.
+ */
+export function openEncodedQueue({ calls, args, words: [name = ""] }: QueueContext): QueueCalls {
+  return createQueueCalls(calls, args.db === undefined ? "" : checkedDatabase(args.db), name);
+}
+
+/** Such as "mail" or "tenant acme of hooks". */
+export function formatTarget({ args: { tenant }, words: [name] }: TenantContext, noun = ""): string {
+  return printable(`${tenant === undefined ? "" : `tenant ${tenant} of `}${noun}${name}`);
+}
+
+export function formatTenants(tenants: readonly TenantStats[], io: CliIo): string {
+  const rows = tenants.map((tenant) => {
+    const { age_ms } = tenantToJson(tenant, Date.now());
+    const age = age_ms === null ? "-" : formatDuration(age_ms);
+    return [
+      printable(tenant.name),
+      ...QUEUE_STATES.map((state) => tenant[state]),
+      age,
+      formatHolds(tenant) || "-",
+    ];
+  });
+  return table(["tenant", ...QUEUE_STATES, "age", "held"], rows, io);
+}
+
+/** Makes a change that succeeds for any name, and so adds a note if the name may have been mistyped. */
+async function changeAnyName(context: TenantContext, change: () => Promise<void>): Promise<void> {
+  const note = await describeUnusedQueue(context) ?? await describeUnusedTenant(context);
+  await change();
+  if (note !== undefined) context.print({ note: printable(note) });
+}
+
+async function describeUnusedQueue(context: QueueContext): Promise<string | undefined> {
+  const { marker, end, name, database } = openEncodedQueue(context).keys;
+  if (!(await findQueues(context.calls, marker, end).next()).done) return undefined;
+  const others: QueueCalls["keys"][] = [];
+  await (async () => {
+    for await (const { keys } of findQueues(context.calls)) if (others.push(keys) === MAX_CANDIDATES) break;
+  })().catch(ignoreForbidden);
+  const nearestName = await nearest(name, others.map((other) => other.name));
+  const matches = others.filter((other) => other.name === nearestName);
+  const match = matches.find((other) => other.database === database) ?? matches[0];
+  const where = match?.database === database
+    ? ""
+    : match?.database
+    ? ` --db ${match.database}`
+    : " without --db";
+  return `queue ${name} had no jobs, settings or workers${
+    match ? `; did you mean ${match.name}${where}?` : ""
+  }`;
+}
+
+async function describeUnusedTenant(context: TenantContext): Promise<string | undefined> {
+  const { tenant } = context.args;
+  if (tenant === undefined) return undefined;
+  const stats = await openJobs(context).stats();
+  if (stats.isPaused || QUEUE_STATES.some((state) => stats[state] > 0)) return undefined;
+  const names = (await openQueue(context).tenants({ limit: MAX_CANDIDATES })).map(({ name }) => name);
+  return names.includes(tenant)
+    ? undefined
+    : `tenant ${tenant} had no jobs${await suggestion(tenant, names)}`;
 }
 
 /** Extends a parser with the word "default", whose value is null. */
@@ -156,16 +287,38 @@ function parseRate(text: string, source: string): RateLimit {
   return { max: parseLimit(max, source), windowMs: duration(1, MAX_QUEUE_DELAY_MS)(window, source) };
 }
 
-function formatSettings(settings: QueueSettings): Result {
-  const { isPaused, concurrency, groupConcurrency, rateLimit, failedRetentionMs } = settings;
-  const lines = [
-    `paused:            ${isPaused ? "yes" : "no"}`,
-    `concurrency:       ${concurrency ?? "no limit"}`,
-    `group concurrency: ${groupConcurrency}`,
-    `rate limit:        ${rateLimit ? `${rateLimit.max}/${toDurationText(rateLimit.windowMs)}` : "no limit"}`,
-    `failed retention:  ${
-      failedRetentionMs ? toDurationText(failedRetentionMs) : "until retried or deleted"
-    }`,
-  ];
-  return { json: settingsToJson(settings), text: `${lines.join("\n")}\n` };
+async function showSettings(context: TenantContext): Promise<Result> {
+  const settings = await openJobs(context).settings();
+  const formatRate = (limit: RateLimit | null) => limit && `${limit.max}/${toDurationText(limit.windowMs)}`;
+  const paused = settings.isPaused ? "yes" : "no";
+  const concurrency = settings.concurrency ?? "no limit";
+  const rateLimit = formatRate(settings.rateLimit) ?? "no limit";
+  if ("maxJobs" in settings) {
+    const fields = {
+      paused,
+      concurrency,
+      "rate limit": rateLimit,
+      "max jobs": settings.maxJobs ?? "no limit",
+    };
+    return { json: tenantSettingsToJson(settings), text: formatFields(fields) };
+  }
+  const { failedRetentionMs } = settings;
+  const text = formatFields({
+    paused,
+    concurrency,
+    "group concurrency": settings.groupConcurrency,
+    "rate limit": rateLimit,
+    "failed retention": failedRetentionMs ? toDurationText(failedRetentionMs) : "until retried or deleted",
+    "tenant concurrency": settings.tenantConcurrency,
+    "tenant rate limit": formatRate(settings.tenantRateLimit),
+    "tenant max jobs": settings.tenantMaxJobs,
+  });
+  return { json: settingsToJson(settings), text };
+}
+
+/** Formats a line for each field that is not null, with the values aligned. */
+function formatFields(fields: Record<string, string | number | null>): string {
+  const shown = Object.entries(fields).filter(([, value]) => value !== null);
+  const width = Math.max(...shown.map(([name]) => name.length));
+  return shown.map(([name, value]) => `${`${name}:`.padEnd(width + 1)} ${value}\n`).join("");
 }
