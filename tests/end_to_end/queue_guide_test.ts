@@ -413,6 +413,6 @@ testOnProcesses("the queue guide's examples of groups, deduplication and limits 
     const [, example] = /```ts ignore\n([^]*?)```/.exec(GUIDE.split(`## ${heading}\n`)[1]!)!;
     await new Function("orders", `return (async () => { ${example} })()`)(orders);
   }
-  assertEquals(await Array.fromAsync(orders.list("ready"), ({ group }) => group), ["tenant-7", undefined]);
+  assertEquals(await Array.fromAsync(orders.list("ready"), ({ group }) => group), ["account-7", undefined]);
   assertEquals((await orders.settings()).rateLimit, { max: 100, windowMs: 1_000 });
 });

@@ -211,9 +211,10 @@ function keepTypedValue(invocation: Invocation, line: string, typed: readonly Wo
   }
   if (name !== "set" || parts.length < 2) {
     const isJsonValue = invocation.args.as === undefined
-      ? name === "queue enqueue"
+      ? name === "queue enqueue" || name === "queue update"
       : invocation.args.as === "json";
-    if (isJsonValue && parts[0] !== undefined) requireClearJson(line, parts[0]);
+    const value = parts[name === "queue update" ? 1 : 0];
+    if (isJsonValue && value !== undefined) requireClearJson(line, value);
     requireClearQuotes(line, typed);
     return invocation;
   }

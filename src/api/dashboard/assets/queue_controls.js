@@ -8,16 +8,14 @@ import { request, withQuery } from "./api.js";
 import { count, DAY_MS, exactDuration, pluralize, timeOfDay, withDatabase } from "./format.js";
 import { toHex } from "./key_format.js";
 import { actionButton, detailed, field, table } from "./widgets.js";
-/** @import { Queue, QueueGroup, QueueSettings } from "../api_types.ts" */
-/** @import { tenantSettingsToJson, tenantToJson } from "../../../formats/mod.ts" */
+/** @import { Queue, QueueGroup, QueueSettings, Tenant, TenantSettings } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 /** @typedef {keyof typeof LABELS} State */
-/** @typedef {ReturnType<typeof tenantToJson>} Tenant */
 /**
  * @typedef {Pick<Queue, "db" | "name"> & { tenant?: string, group?: string | null }} QueueName A queue, or
  *   one tenant or group in it.
  * @typedef {Partial<Queue & Tenant> & Omit<Tenant, "is_full">} Stats Those of a queue or a tenant.
- * @typedef {Partial<QueueSettings & ReturnType<typeof tenantSettingsToJson>>} Settings Likewise.
+ * @typedef {Partial<QueueSettings & TenantSettings>} Settings Likewise.
  */
 
 export const LABELS = { ready: "Ready", delayed: "Delayed", claimed: "Claimed", failed: "Failed" };

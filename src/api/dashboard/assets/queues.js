@@ -41,7 +41,6 @@ import {
 /** @import { Queue, QueuedMessage, QueueMinute, QueueSettings } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 /** @import { QueueName, State, Stats } from "./queue_controls.js" */
-/** @typedef {QueuedMessage & { tenant: string | null }} Job */
 
 const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
 const PAGE_MESSAGES = 20;
@@ -285,7 +284,7 @@ function Lookup(app) {
   const queue = { db: query.get("db"), name: query.get("name") ?? "" };
   const id = query.get("id") ?? "";
   const path = apiPath(queue, `messages/${encodeURIComponent(id)}`, { full_preview: true });
-  /** @param {AbortSignal} signal @returns {Promise<Job | null>} */
+  /** @param {AbortSignal} signal @returns {Promise<QueuedMessage | null>} */
   const loadMessage = (signal) =>
     request(path, { signal }).catch((error) => {
       if (error instanceof ApiError && error.status === 404) return null;
@@ -552,7 +551,7 @@ function blocksGroup({ group_concurrency }, state) {
 
 /**
  * @param {App} app @param {QueueName} queue @param {QueueSettings} settings
- * @param {State} state @param {Job[]} messages
+ * @param {State} state @param {QueuedMessage[]} messages
  */
 function messageTable(app, queue, settings, state, messages) {
   const describe = (/** @type {string} */ id) => `message ${id} of queue ${formatName(queue)}`;
