@@ -14,6 +14,18 @@ const calls = new RpcCalls(client, new FakeTime());
 const store = new Client(calls);
 const address = { host: "h", peerPort: 1, clientPort: 2 };
 
+const JOB_SET_METHODS = {
+  stats: [],
+  list: ["ready"],
+  retryAll: [],
+  purge: [],
+  pause: [],
+  resume: [],
+  configure: [{}],
+  settings: [],
+  groups: [],
+};
+
 /** The arguments that precede each method's options; null if it has none. */
 const METHODS: [object, Record<string, unknown[] | null>][] = [
   [client, {
@@ -71,21 +83,17 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     close: null,
   }],
   [store.queue("q"), {
+    ...JOB_SET_METHODS,
     enqueue: [1],
     listen: [() => {}],
-    stats: [],
-    list: ["ready"],
     get: ["id"],
+    update: ["id", 1],
     cancel: ["id"],
     retry: ["id"],
-    retryAll: [],
-    purge: [],
-    pause: [],
-    resume: [],
-    configure: [{}],
-    settings: [],
-    groups: [],
+    tenant: null,
+    tenants: [],
   }],
+  [store.queue("q").tenant("t"), JOB_SET_METHODS],
   [store.history, {
     enable: [],
     disable: [],
@@ -131,7 +139,12 @@ async function assertInvalid(call: () => unknown, reason: string, label?: string
 
 Deno.test("every method rejects unknown options and options that are not an object", async () => {
   for (const [target, methods] of METHODS) {
-    const properties = Object.getOwnPropertyDescriptors(Object.getPrototypeOf(target));
+    const prototype = Object.getPrototypeOf(target);
+    const parent = Object.getPrototypeOf(prototype);
+    const properties = {
+      ...parent !== Object.prototype && Object.getOwnPropertyDescriptors(parent),
+      ...Object.getOwnPropertyDescriptors(prototype),
+    };
     for (const [name, { value: method }] of Object.entries(properties)) {
       const args = methods[name];
       if (name === "constructor" || method === undefined || args === null) continue;

@@ -402,17 +402,25 @@ slowVirtualTest("a call's own timeout is a hard deadline behind a bulk load", as
 });
 
 virtualTest("a call's own timeout bounds its requests together", async (client, host) => {
+  const mail = client.queue("mail");
   const jobs = client.atomic();
-  for (let n = 0; n < 1_000; n++) jobs.enqueue("mail", n);
+  for (let n = 0; n < 1_000; n++) jobs.enqueue("mail", n, { backoffScheduleMs: [] });
   await jobs.commit();
+  const stop = new AbortController();
+  let failedCount = 0;
+  await mail.listen(() => Promise.reject(new Error("down")), {
+    concurrency: 100,
+    signal: stop.signal,
+    onError: () => {},
+    onFailed: () => void (++failedCount === 1_000 && stop.abort()),
+  });
   host.responseDelayMs = 200;
   const options = { timeoutMs: 300 };
   const calls = [
-    () => client.queue("mail").purge(options),
+    () => mail.retryAll(options),
     () => client.dropDatabase("shop", options),
     () => client.history.enable(options),
     () => client.tryLock("a", options),
-    () => client.getMany(Array(10_000).fill("long key"), options),
   ];
   for (const call of calls) {
     const startMs = host.now();
