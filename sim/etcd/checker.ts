@@ -196,7 +196,8 @@ export class EtcdChecker {
       };
       this.coverage.add(`watch ${compactRevision ? "compacted" : events[0]?.kind ?? "progress"}`);
       if (compactRevision !== undefined) {
-        const isJustified = after + 1 < compactRevision && compactRevision <= model.unwatchableRevision + 1;
+        const isJustified = after + 1 < compactRevision &&
+          compactRevision <= model.findUnwatchable(after) + 1;
         return expect(isJustified, `history to be retained after revision ${model.compactedRevision}`);
       }
       const min = events.length === 0 ? minProgress : after + 1;

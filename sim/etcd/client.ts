@@ -253,7 +253,8 @@ export class EtcdClient {
       }
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
-      getCheck()({ revision: 0, events: [], compactRevision: etcd.model.unwatchableRevision + 1 });
+      const compactRevision = etcd.model.findUnwatchable((request.startRevision ?? 0) - 1) + 1;
+      getCheck()({ revision: 0, events: [], compactRevision });
     } finally {
       cancel();
     }

@@ -40,8 +40,8 @@ export class HistoryModel {
   revision = 1;
   compactedRevision = 0;
   retention = DEFAULT_RETENTION;
-  /** The last revision that was skipped because the cluster was resumed. */
-  skippedRevision = 0;
+  /** The revisions between `after` and `before` were skipped, because the cluster was resumed. */
+  gaps: readonly { readonly after: number; readonly before: number }[] = [];
   now = { index: 0, version: 0, elapsedMs: 0 };
   /**
    * The oldest revision that the current entry's transaction has explicitly read, and that compaction must
@@ -72,9 +72,10 @@ export class HistoryModel {
     return view;
   }
 
-  /** The newest revision at which a watch may be unable to start. */
-  get unwatchableRevision(): number {
-    return Math.max(this.compactedRevision, this.skippedRevision);
+  /** The newest revision at which a watch may be unable to start, if it has seen up to `revision`. */
+  findUnwatchable(revision: number): number {
+    const gap = this.gaps.find(({ after, before }) => after < revision && revision < before);
+    return Math.max(this.compactedRevision, gap?.before ?? 0);
   }
 
   /** The newest revision that the retention limits allow to be compacted. Assumes that there is no quota. */
@@ -83,7 +84,8 @@ export class HistoryModel {
     const cutoffMs = this.now.elapsedMs - (maxAgeMs || Infinity);
     const byAge = this.#revisions.findLast(({ elapsedMs }) => elapsedMs <= cutoffMs)?.revision ?? 0;
     // The age limit never compacts the current revision, where clients start their watches.
-    const revision = Math.max(Math.min(byAge, this.revision - 1), this.revision - (maxRevisions || Infinity));
+    const byCount = maxRevisions > 0 ? this.#revisions.at(-1 - maxRevisions)?.revision ?? 0 : 0;
+    const revision = Math.max(Math.min(byAge, this.revision - 1), byCount);
     return revision > 1 ? revision : 0;
   }
 
@@ -101,8 +103,8 @@ export class HistoryModel {
   }
 
   skipRevisions(count: number): void {
+    this.gaps = [...this.gaps, { after: this.revision, before: this.revision + count - 1 }];
     this.revision += count;
-    this.skippedRevision = this.revision - 1;
   }
 
   advanceTime(index: number, elapsedMs: number, version = index): void {
@@ -198,7 +200,7 @@ export class HistoryModel {
 
   #checkRead({ revision = 0 }: RangeRequest): HistoryReason | undefined {
     if (revision > this.revision) return "futureRevision";
-    if (revision !== 0 && revision < this.compactedRevision) return "compacted";
+    if (revision !== 0 && revision < this.findUnwatchable(revision)) return "compacted";
   }
 
   #checkPut({ key, lease, ignoreValue, ignoreLease }: PutRequest): HistoryReason | undefined {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { RESTORE_VERSION_MARGIN } from "../../packraft/mod.ts";
+import { RESUME_MARGIN } from "../../src/state_machine/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { initialConfiguration } from "../bootstrap.ts";
 import { scenario } from "../dsl/scenario.ts";
@@ -524,7 +524,7 @@ export const CONSENT_SCENARIOS = [
     c.advance(3_000);
     c.restart(first);
     const after = write();
-    c.expect("the versions have skipped ahead", after > before + RESTORE_VERSION_MARGIN, after);
+    c.expect("the versions have skipped ahead", after > before + RESUME_MARGIN, after);
     c.until("every node has caught up", () => c.nodes.every((node) => c.hasCaughtUp(node)));
     c.crash(c.leader);
     c.expect("a later election skips none", write() < after + 100);

@@ -34,6 +34,7 @@ import {
   NO_RESULT,
   PAUSE,
   type QueueHealth,
+  RESUME_MARGIN,
   Slicer,
   type StateMachine,
   type Subscription,
@@ -299,9 +300,7 @@ export class KeyValueMachine implements StateMachine {
    * Called when a restore or recovery starts a new cluster from this state, at log index `index`.
    */
   skipLostRevisions(index: number, count: number): void {
-    const { histories } = this.#state;
-    histories.skipLostRevisions(this.versionAt(index), count);
-    for (const history of histories.inUse) history.discardChanges();
+    this.#state.histories.skipLostRevisions(this.versionAt(index), count);
     this.#state.lastBackupMs = 0; // the new cluster needs a backup of its own
   }
 
@@ -324,7 +323,7 @@ export class KeyValueMachine implements StateMachine {
     state.latestTimeMs = stamp.timeMs + (stamp.uncertaintyMs ?? 0);
     if (!stamp.isResumed) return;
     this.#historyWatches.recheckAhead(this.versionAt(index - 1));
-    state.skipLostVersions(index, estimateLostEntries(before.timeMs, state.latestTimeMs));
+    state.skipLostVersions(index, estimateLostEntries(before.timeMs, state.latestTimeMs, RESUME_MARGIN));
   }
 
   advanceTime(context: EntryContext): void {

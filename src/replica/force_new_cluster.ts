@@ -98,7 +98,7 @@ export function writeNewCluster(
   { inspection, clusterId, node, store, isRelocated, lastEntryMs = store.time.timeMs }: ClusterSource,
   { clusterUid, generateId, nowMs, onPage }: NewClusterOptions,
 ): number {
-  const skipped = estimateLostEntries(lastEntryMs, nowMs);
+  const skipped = estimateLostEntries(lastEntryMs, nowMs, RESTORE_VERSION_MARGIN);
   const configuration = singleNodeConfiguration(store.configuration, node, {
     index: inspection.lastIndex + skipped,
     term: inspection.hardState.currentTerm + 1,

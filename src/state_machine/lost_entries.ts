@@ -3,8 +3,12 @@
  *
  * @module
  */
-import { RESTORE_VERSION_MARGIN } from "../../packraft/mod.ts";
 
+/**
+ * What a resume skips besides its data's age, in case the clocks are behind. A later resume or restore from
+ * still older data must get past this skip too, so it is only five minutes' worth.
+ */
+export const RESUME_MARGIN = 2 ** 26;
 /** More than a cluster writes, so a second start from the same data also begins beyond the first one. */
 const SKIPPED_ENTRIES_PER_MS = 250;
 /** The limit on the skip, reached after four years. A wrong clock must not use up the 2^48 versions. */
@@ -15,8 +19,8 @@ export function measureAgeMs(writtenMs: number, nowMs: number): number {
   return writtenMs === 0 ? 0 : Math.max(0, Math.floor(nowMs - writtenMs));
 }
 
-/** An upper bound on the entries that a cluster wrote between two Unix times in ms. */
-export function estimateLostEntries(writtenMs: number, nowMs: number): number {
+/** An upper bound on the entries that a cluster wrote between two Unix times in ms, plus `margin`. */
+export function estimateLostEntries(writtenMs: number, nowMs: number, margin: number): number {
   const ageMs = measureAgeMs(writtenMs, nowMs);
-  return Math.min(RESTORE_VERSION_MARGIN + ageMs * SKIPPED_ENTRIES_PER_MS, MAX_SKIPPED_ENTRIES);
+  return Math.min(margin + ageMs * SKIPPED_ENTRIES_PER_MS, MAX_SKIPPED_ENTRIES);
 }

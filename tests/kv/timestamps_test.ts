@@ -10,14 +10,13 @@ import {
   KEY_VALUE_PAIR,
   type Mutation,
   NO_CONFIGURATION,
-  RESTORE_VERSION_MARGIN,
   type Timestamp,
   type Watch,
   WATCH_EVENTS,
 } from "../../packraft/mod.ts";
 import { QueueKeys } from "../../src/encodings/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
-import { writeSession } from "../../src/state_machine/mod.ts";
+import { RESUME_MARGIN, writeSession } from "../../src/state_machine/mod.ts";
 import { bytes, clientId } from "../support/kv/commands.ts";
 import { drain } from "../support/kv/history_harness.ts";
 import {
@@ -33,7 +32,7 @@ const NOON_MS = Date.UTC(2026, 0, 1, 12);
 const NO_BYTES = new Uint8Array();
 const PUT = encodeStoreCommand("transaction", putTransaction(ETCD_DATABASE, "k"));
 /** How far a cluster skips if it is resumed a second after its last entry. */
-const SKIPPED = RESTORE_VERSION_MARGIN + 250_000;
+const SKIPPED = RESUME_MARGIN + 250_000;
 
 function createStore(levels = FEATURE_LEVELS): Store {
   const store = new Store();
@@ -148,10 +147,50 @@ Deno.test("a watch that has seen lost writes is compacted, even if it started be
 Deno.test("a watch that has seen no lost write continues across the skip", () => {
   const store = createStore();
   const afterVersion = apply(store, {}, PUT);
-  const takes = [watch(store, { afterVersion }), watch(store, { minRevision: 3 })];
+  const starts = [{ afterVersion }, { afterVersion, previous: true }, { minRevision: 3 }];
+  const takes = starts.map((start) => watch(store, start));
   resume(store);
-  takes.push(watch(store, { afterVersion }), watch(store, { minRevision: 3 + SKIPPED }));
+  takes.push(...[...starts, { minRevision: 2 + SKIPPED }].map((start) => watch(store, start)));
   const version = apply(store, {}, PUT);
   assert(version > SKIPPED);
-  assertEquals(takes.map((take) => take()), Array(4).fill([version]));
+  assertEquals(takes.map((take) => take()), Array(7).fill([version]));
+});
+
+Deno.test("a lost revision or version cannot be read, while those before it can", () => {
+  const store = createStore();
+  const version = apply(store, {}, PUT);
+  resume(store);
+  apply(store, {}, PUT);
+  const restored = new Store();
+  restored.restore([...store.snapshotPages()]);
+  for (const { machine } of [store, restored]) {
+    const history = machine.histories.get(ETCD_DATABASE)!;
+    const problems = [2, 3, 50, 2 + SKIPPED].map((revision) => history.checkRevision(revision));
+    assertEquals(problems, [undefined, "compacted", "compacted", undefined]);
+    assertEquals([version, version + 1].map((each) => history.findRevision(each)), [2 + SKIPPED, 0]);
+  }
+});
+
+Deno.test("skipped revisions do not count towards maxRevisions", () => {
+  const store = createStore();
+  for (let count = 0; count < 3; count++) apply(store, {}, PUT);
+  const history = store.machine.histories.get(ETCD_DATABASE)!;
+  history.retention = { ...history.retention, maxRevisions: 3 };
+  resume(store);
+  apply(store, { passedMs: 5_000 });
+  assertEquals(history.compactedRevision, 0);
+  apply(store, {}, PUT);
+  assertEquals(history.compactedRevision, 2);
+});
+
+Deno.test("a resume from older data gets past the skips of the resumes that it loses", () => {
+  const [moved, old] = [createStore(), createStore()];
+  for (const store of [moved, old]) apply(store, {}, PUT);
+  const resumeAt = (store: Store, minutes: number) =>
+    apply(store, { timeMs: NOON_MS + minutes * 60_000, isResumed: true });
+  for (const minutes of [10, 20]) {
+    apply(moved, { timeMs: NOON_MS + (minutes - 1) * 60_000 }, PUT);
+    resumeAt(moved, minutes);
+  }
+  assert(resumeAt(old, 21) > apply(moved, {}, PUT));
 });

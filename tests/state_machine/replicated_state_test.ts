@@ -178,9 +178,9 @@ function createBatch(commands: readonly Uint8Array[], index: number): Entry {
 
 slowTest("a batch is equivalent to its individual commands, including duplicates", () => {
   // Client ids differ in a single byte at any position.
-  const write = fc.tuple(fc.nat(15), fc.nat(1), fc.nat(9), fc.nat(2)).map(([at, byte, ...rest]) =>
-    Uint8Array.of(...new Uint8Array(16).with(at, byte), ...rest, 0)
-  );
+  const write = fc.tuple(fc.nat(15), fc.nat(1), fc.integer({ min: 1, max: 9 }), fc.nat(2)).map((
+    [at, byte, ...rest],
+  ) => Uint8Array.of(...new Uint8Array(16).with(at, byte), ...rest, 0));
   const commands = fc.array(write, {
     minLength: 1,
     maxLength: 150,

@@ -62,7 +62,7 @@ const LIMITS: Record<string, Record<string, readonly (number | undefined)[]>> = 
   "Queues": {
     "Job,": [wire.MAX_QUEUE_PAYLOAD_BYTES],
     "Queue name": [wire.MAX_QUEUE_KEY_BYTES],
-    "Group name": [wire.MAX_GROUP_BYTES],
+    "Tenant, group or deduplication id": [wire.MAX_GROUP_BYTES],
     "Priority": [wire.MAX_PRIORITY, wire.MAX_PRIORITY],
     "Delay": [wire.MAX_QUEUE_DELAY_MS],
     "Backoff": [wire.MAX_BACKOFF_INTERVALS, wire.MAX_BACKOFF_INTERVAL_MS],

@@ -120,7 +120,7 @@ export function decodePastPages({ results, appliedIndex }: QueryResult, at: Pars
       ? undefined
       : `version ${
         formatVersionstamp(at.version)
-      } predates an import or the history, which starts at revision ${compactedRevision}`;
+      } was lost, or predates an import or the history, which starts at revision ${compactedRevision}`;
     throw new CompactedError(compactedRevision, problem);
   }
   if (status === "futureRevision") throw futureError("revision", at.revision, revision);

@@ -116,7 +116,8 @@ export class RangeRead {
   nextForClient(history: History | undefined): HistoryPage {
     const page = this.next(history);
     if (history === undefined) return page;
-    const { log, compactedRevision } = history;
+    const { log } = history;
+    const compactedRevision = history.findReadable(this.#read.revision);
     const hasChanged = page.status === "ok" && this.#position < log.end;
     return { ...page, compactedRevision, nextVersion: hasChanged ? log.at(this.#position).version : 0 };
   }
