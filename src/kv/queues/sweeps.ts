@@ -17,7 +17,7 @@ import type { StoredQueue } from "./stored_queue.ts";
 import { parseGroup } from "./subqueues.ts";
 
 /** How many messages, groups or tenants a step visits, which takes a few milliseconds. */
-const STEP_SIZE = 250;
+export const STEP_SIZE = 250;
 /** How many groups or tenants a change of settings visits in its own entry. */
 const FIRST_REFRESH_SIZE = 64;
 /** The messages that can hold a group back go first. */
