@@ -37,8 +37,8 @@ interface PatternProgress {
   readonly missed?: Missed | undefined;
   /** The latest run that was enqueued punctually, or "". drafty 0.2.0 does not record it. */
   readonly punctual?: string | undefined;
-  /** When a run was last enqueued late. */
-  readonly lateAt?: string | undefined;
+  /** The last time that it fell behind: its punctual run before that, and when it enqueued a late one. */
+  readonly outage?: readonly [after: string, upTo: string] | undefined;
 }
 
 interface State {
@@ -107,12 +107,17 @@ export class CronProgress {
 
   /**
    * Returns the time before which a process that started at `startedAt` must not catch up, or "": the latest
-   * run that another pattern has enqueued punctually. A pattern that has itself caught up since `startedAt`
-   * does not count, because it was down too, and only reached the cluster first.
+   * run that another pattern has enqueued punctually. If that pattern was still catching up at this one's
+   * latest run, both were down, and only its runs before that outage count.
    */
   findCatchUpLimit(startedAt: string): string {
-    const running = this.#others.filter(({ lateAt = "" }) => lateAt < startedAt);
-    return latest("", ...running.map(findPunctual));
+    const cron = parsePattern(this.#own.timeZone, this.#own.pattern);
+    const isLatest = (time: string) =>
+      (cron.nextRun(new Date(time))?.getTime() ?? Infinity) > Date.parse(startedAt);
+    const limits = this.#others.map((other) =>
+      other.outage && isLatest(other.outage[1]) ? other.outage[0] : findPunctual(other)
+    );
+    return latest("", ...limits);
   }
 
   /** Returns the transaction that records the `missed` runs, if any, and enqueues the `run`, if any. */
@@ -121,7 +126,10 @@ export class CronProgress {
       ...this.#own,
       upTo: latest(this.upTo, missed?.[1], run?.dueAt),
       missed: missed ?? this.#own.missed,
-      ...run && (run.lateAt === undefined ? { punctual: run.dueAt } : { lateAt: run.lateAt }),
+      ...run &&
+        (run.lateAt === undefined
+          ? { punctual: run.dueAt }
+          : { outage: [findPunctual(this.#own), run.lateAt] as const }),
     };
     const lastKey = `cron/${this.#name}/last`;
     const last = own.upTo;

@@ -55,4 +55,16 @@ testOnProcesses("the webhook service keeps each customer's order, and isolates i
   assertGreaterOrEqual(arrivalsMs.get("limited/0/0")! - limitedAtMs!, 1_900);
   const records = await client.list<{ status: number }>({ prefix: "deliveries/" }).toArray();
   assert(records.length === ids.length && records.every((record) => record.json().status === 200));
+
+  await endpoint.shutdown();
+  const id = await publish(client, "gone", "0", { url, event: "refused" });
+  const stopAgain = new AbortController();
+  const retrying = work(client, stopAgain.signal);
+  await eventually(
+    "a record of the refused connection",
+    WAIT_TIMEOUT_MS,
+    async () => "error" in ((await client.get(`deliveries/gone/${id}`))?.json<object>() ?? {}),
+  );
+  stopAgain.abort();
+  await retrying;
 });

@@ -243,6 +243,14 @@ virtualTest("a restart that makes two patterns late loses neither's run", async 
   assertEquals(await runUntil(host, 83, EARLY), { runs: [10, 20, 80, 70], missed: [] });
 });
 
+virtualTest("a restart loses no run to a frequent pattern that is back first", async (_, host, store) => {
+  const frequent = "*/15 * * * * *";
+  await Promise.all([runUntil(host, 61, EARLY), runUntil(host, 61, frequent)]);
+  await store.pass(19_000);
+  await runUntil(host, 95, frequent);
+  assertEquals((await runUntil(host, 96, EARLY)).runs.slice(-3), [75, 90, 70]);
+});
+
 virtualTest("a run that an outage has delayed is not punctual", async (_, host, store) => {
   await runUntil(host, 30, EARLY);
   const running = runUntil(host, 115, LATE);
