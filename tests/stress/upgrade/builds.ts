@@ -53,13 +53,19 @@ export function findHistoryProblem(): string | undefined {
   return missing && `needs commit ${missing.commit.slice(0, 8)}; run git fetch --unshallow`;
 }
 
-/** Builds one of the `RELEASES` in `folder`. */
-export async function buildRelease(version: string, folder: string): Promise<Build> {
+/** Extracts the source code of one of the `RELEASES` into a new folder in `folder`, and returns its path. */
+export async function extractRelease(version: string, folder: string): Promise<string> {
   const source = `${folder}/${version}`;
-  const [program, library] = [`${source}-drafty.js`, `${source}-client.js`];
   Deno.mkdirSync(source);
   await runTool(ROOT, "git", "archive", "--output", `${source}.tar`, RELEASES[version]!.commit);
   await runTool(source, "tar", "-xf", `${source}.tar`);
+  return source;
+}
+
+/** Builds one of the `RELEASES` in `folder`. */
+export async function buildRelease(version: string, folder: string): Promise<Build> {
+  const source = await extractRelease(version, folder);
+  const [program, library] = [`${source}-drafty.js`, `${source}-client.js`];
   await runTool(source, Deno.execPath(), "task", "build", program);
   await runTool(source, Deno.execPath(), "bundle", "--output", library, "src/client/public.ts");
   const libraryUrl = pathToFileURL(library).href;
