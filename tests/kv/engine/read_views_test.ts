@@ -93,7 +93,10 @@ Deno.test("large old values do not pile up behind many small ones waiting to be 
 Deno.test("read views share the key order until it changes", () => {
   const records = new EntryRecords();
   const order = new KeyOrder(records);
-  const add = (key: string) => order.append(records.add(encodeKeyValue(key, new Uint8Array()), 1, 0));
+  const add = (key: string) => {
+    const entry = encodeKeyValue(key, new Uint8Array());
+    order.append(records.add(entry, 1, 0), entry, 1, key.length);
+  };
   add("a");
   const first = order.freeze();
   assertStrictEquals(order.freeze(), first);
