@@ -64,7 +64,7 @@ export function computeEntryBytes(contentBytes: number, hasExpiry: boolean): num
 
 /** An upper bound for what a put adds to a database's history, besides the old entry that moves there. */
 export function estimateHistoryBytes(keyLength: number): number {
-  // A put adds an undo record and a metadata record, each with a copy of the key. The third
+  // A put adds an undo record and a revision entry, each with a copy of the key. The third
   // KEY_OVERHEAD_BYTES covers the revision numbers in them.
   return 3 * KEY_OVERHEAD_BYTES + 2 * keyLength;
 }

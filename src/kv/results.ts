@@ -81,12 +81,3 @@ export function encodeRecord<T>(codec: Codec<T>, value: T): Uint8Array {
   codec.write(shared, value);
   return arena.copy(shared.view());
 }
-
-/**
- * Writes a key's encoded RevisionFields, or zeros if `revisions` is undefined because the database has no
- * history.
- */
-export function writeRevisions(writer: ByteWriter, revisions: Uint8Array | undefined): void {
-  if (revisions !== undefined) return writer.raw(revisions);
-  for (let field = 0; field < 3; field++) writer.u8(0);
-}

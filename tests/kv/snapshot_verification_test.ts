@@ -63,6 +63,7 @@ Deno.test("misreading any one field of a snapshot is noticed", () => {
     "leases or other metadata",
     "malformed",
     'the history of database "etcd"',
+    'the history of database "etcdx"', // a misread name, under which the revision entries find no keys
     "the plain keys",
     "the queues",
     "time, members or quotas",

@@ -20,11 +20,15 @@
  */
 import type { EntryRecords, RetainedEntry } from "./entry_records.ts";
 import { LEAF_RECORDS } from "./key_order.ts";
+import type { RevisionTable } from "./key_revisions.ts";
+import { hasRevisionEntry } from "./revision_entries.ts";
 
 const SHARD_BITS = 12;
 
 /** Measured memory overhead per retained entry. */
-const ENTRY_OVERHEAD_BYTES = 140;
+const ENTRY_OVERHEAD_BYTES = 156;
+/** The additional memory of an overwritten entry's `KeyRevisions`. */
+const REVISIONS_BYTES = 120;
 /**
  * The key order's memory per key, in bytes. `LEAF_BYTES`, below, is the amount that one insert or delete
  * copies.
@@ -55,6 +59,8 @@ export interface StoreCounts {
 export interface ReadView {
   readonly epoch: number;
   readonly counts: StoreCounts;
+  /** The store's table when the view opened. It outlives the history if that is disabled meanwhile. */
+  readonly revisionTable: RevisionTable | undefined;
   readonly retained: RecordMap<Retained>;
   /** Approximate memory held by `retained`; 0 only if it is empty. */
   retainedBytes: number;
@@ -101,7 +107,13 @@ export class ReadViews {
   }
 
   open(counts: StoreCounts): ReadView {
-    const view = { epoch: ++this.#epoch, counts, retained: new RecordMap<Retained>(), retainedBytes: 0 };
+    const view = {
+      epoch: ++this.#epoch,
+      counts,
+      revisionTable: this.#records.revisionTable,
+      retained: new RecordMap<Retained>(),
+      retainedBytes: 0,
+    };
     this.#open.push(view);
     return view;
   }
@@ -182,9 +194,12 @@ export class ReadViews {
   bytesAt(orderChanges: number): ReadViewMemory {
     let heldBytes = 0;
     let copyBytes = 0;
-    for (const [index, { retainedBytes, counts }] of this.#open.entries()) {
-      const changes = (this.#open[index + 1]?.counts.orderChanges ?? orderChanges) - counts.orderChanges;
+    for (const [index, { retainedBytes, counts, revisionTable }] of this.#open.entries()) {
+      const next = this.#open[index + 1];
+      const changes = (next?.counts.orderChanges ?? orderChanges) - counts.orderChanges;
       heldBytes += retainedBytes + estimateOrderBytes(counts.keyCount, changes);
+      // Charge the table of a disabled history to the newest view that uses it.
+      if (revisionTable !== (next ?? this.#records).revisionTable) heldBytes += revisionTable?.heldBytes ?? 0;
       copyBytes = Math.max(copyBytes, estimateCopyBytes(counts.keyCount, counts.contentBytes));
     }
     return { heldBytes, copyBytes };
@@ -231,8 +246,9 @@ export class ReadViews {
   }
 
   #estimateBufferMemory(record: number, retained: Retained): number {
-    return ENTRY_OVERHEAD_BYTES +
-      (retained === "removed" ? this.#records.sizeBytesOf(record) : retained.sizeBytes);
+    if (retained === "removed") return ENTRY_OVERHEAD_BYTES + this.#records.sizeBytesOf(record);
+    return ENTRY_OVERHEAD_BYTES + retained.sizeBytes +
+      (hasRevisionEntry(retained.revisions) ? REVISIONS_BYTES : 0);
   }
 }
 
