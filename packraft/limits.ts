@@ -124,6 +124,10 @@ export const MAX_READ_KEYS = 10_000;
 export const MAX_READ_KEY_BYTES = 1024 * 1024;
 /** The most increments whose results a transaction returns. They must fit in `MAX_RESULT_BYTES`. */
 export const MAX_SUMS = 64;
+/** The most ranges in a Replacement's `writable`, which has one for each scope of a token. */
+export const MAX_WRITABLE_RANGES = 10_000;
+/** How much of a denied key a transaction's result returns. It must fit in `MAX_RESULT_BYTES`. */
+export const MAX_DENIED_KEY_BYTES = 256;
 /** Maximum number of keys, and separately of ranges, in a watch. */
 export const MAX_WATCHED = 100;
 /**

@@ -14,13 +14,10 @@ import {
   type Codec,
   DATABASE_REPORT,
   type DatabaseReport,
-  decodeQueueMessage,
-  DELIVERIES,
+  DENIED_KEY,
   type Duplicate,
   DUPLICATES,
-  encodeQueueMessage,
   type HistoryEntry,
-  KEY_VALUE_PAIR,
   LEASE_REPORT,
   type LeaseReport,
   LOCK_RESULT,
@@ -29,7 +26,6 @@ import {
   MAX_READ_KEY_BYTES,
   MAX_READ_KEYS,
   PackraftError,
-  QUEUE_MESSAGE,
   type Range,
   type Read,
   READ_RESULT,
@@ -43,8 +39,8 @@ import {
 } from "../../packraft/mod.ts";
 import { ProtocolError, RequestError } from "./errors.ts";
 import { keyBounds } from "./keys.ts";
-import { toRejectedError } from "./rejections.ts";
-import { type CallOptions, pickCallOptions, type ReadOptions, type WriteOptions } from "./validation.ts";
+import { toDeniedKeyError, toRejectedError } from "./rejections.ts";
+import { type CallOptions, type ReadOptions, type WriteOptions } from "./validation.ts";
 import type { QueryResult } from "./read_results.ts";
 
 /** One page of a read. */
@@ -140,39 +136,8 @@ export abstract class StoreCalls {
    * Commits a transaction exactly once. This base method does not implement the `fence` option: only a client
    * has locks, so its subclass `RpcCalls` does.
    */
-  async write(atomic: Atomic, options?: SubmitOptions & WriteOptions): Promise<WriteResult> {
-    for (;;) {
-      const written = await this.command("atomic", atomic, options);
-      if (written.result.rejection !== "deadLetterKeys") return written;
-      atomic = await this.#listDeadLetterKeys(atomic, written.duplicates ?? [], options);
-      // The first id would only get the rejection again.
-      if (options?.requestId) options = { ...options, requestId: options.requestId.map((byte) => byte + 1) };
-    }
-  }
-
-  /**
-   * Adds the dead-letter keys of the messages that a transaction changes to their enqueues. The store knows
-   * no scopes, so a command must name each key that it can reach for the node to authorize it.
-   */
-  async #listDeadLetterKeys(
-    atomic: Atomic,
-    changed: readonly Duplicate[],
-    options: CallOptions | undefined,
-  ): Promise<Atomic> {
-    const mutations = [...atomic.mutations];
-    const enqueues = [...mutations.entries()].filter(([, { kind }]) => kind === "enqueue");
-    for (const { position, id } of changed) {
-      const [at, mutation] = enqueues[position]!;
-      const query = { database: atomic.database, queue: mutation.key, id };
-      const { results: [entry] } = await this.query("queueMessage", query, pickCallOptions(options));
-      if (entry === undefined) continue;
-      const read = (reader: ByteReader) => (DELIVERIES.read(reader), QUEUE_MESSAGE.read(reader));
-      const stored = decodeResult({ read }, decodeResult(KEY_VALUE_PAIR, entry).value);
-      const message = decodeQueueMessage(mutation.value)!;
-      const replacement = { ids: message.replacement?.ids ?? [], writableKeys: stored.keysIfUndelivered };
-      mutations[at] = { ...mutation, value: encodeQueueMessage(message, message.controls, replacement) };
-    }
-    return { ...atomic, mutations };
+  write(atomic: Atomic, options?: SubmitOptions & WriteOptions): Promise<WriteResult> {
+    return this.command("atomic", atomic, options);
   }
 
   /** Sends a command that returns an `AtomicResult`. */
@@ -184,6 +149,9 @@ export abstract class StoreCalls {
     const { result, index } = await this.submit(name, fields, options);
     const read = (reader: ByteReader): WriteResult => {
       const written = { version: index, result: ATOMIC_RESULT.read(reader) };
+      if (written.result.rejection === "deadLetterKeys") {
+        throw toDeniedKeyError((fields as Atomic).database, DENIED_KEY.read(reader));
+      }
       return name === "atomic" && reader.remaining > 0
         ? { ...written, duplicates: DUPLICATES.read(reader) }
         : written;

@@ -9,12 +9,14 @@ import {
   ByteArena,
   ByteWriter,
   type Codec,
+  DENIED_KEY,
   type Duplicate,
   DUPLICATES,
   HISTORY_RESULT,
   type HistoryResult,
   LOCK_RESULT,
   type LockResult,
+  MAX_DENIED_KEY_BYTES,
   QUEUE_RESULT,
   type QueueResult,
 } from "../../packraft/mod.ts";
@@ -51,6 +53,14 @@ export function encodeResult(
 
 export function encodeRejection(rejection: MutationRejection, mutation = 0): Uint8Array {
   return encodeResult({ status: "rejected", rejection, mutation });
+}
+
+/** The rejection of a change to a message that has a dead-letter key which the sender may not write. */
+export function encodeDeniedKeyResult(key: Uint8Array): Uint8Array {
+  shared.reset();
+  shared.raw(encodeResult({ status: "rejected", rejection: "deadLetterKeys" }));
+  DENIED_KEY.write(shared, key.subarray(0, MAX_DENIED_KEY_BYTES));
+  return shared.finish();
 }
 
 export function encodeHistoryResult(result: HistoryResult): Uint8Array {

@@ -1,6 +1,6 @@
 /** Long polls, scopes and paging of the queue operations. `contract_test.ts` calls each of them. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
-import { connect, RpcClient } from "../../../src/client/mod.ts";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { connect, ForbiddenError, RpcClient } from "../../../src/client/mod.ts";
 import { Converters } from "../../../src/api/http/limits/slicing.ts";
 import { errorReply } from "../../../src/api/json/errors.ts";
 import { createQueueOperations } from "../../../src/api/json/queues.ts";
@@ -313,3 +313,32 @@ Deno.test("a claim lapses after 30 s unless it is extended, and a second lapse m
   const { status, code } = await call("extendMessage", { receipt });
   assertEquals([status, code], [409, "claimLost"]);
 });
+
+testOnLoopback(
+  "a scoped token changes a job in one write, if it may write the dead-letter keys",
+  async () => {
+    await using cluster = await ApiCluster.start();
+    const address = `127.0.0.1:${cluster.config.nodes[0]?.clientPort}`;
+    await using admin = await connect(address, { token: "admin-token", timeoutMs: WAIT_TIMEOUT_MS });
+    await using shop = await connect(address, { token: "shop-token", timeoutMs: WAIT_TIMEOUT_MS });
+    const queue = shop.queue("shop/mail");
+    const enqueue = async (key: string) =>
+      (await admin.queue("shop/mail").enqueue("old", { keysIfUndelivered: [key] })).id;
+    const [own, foreign] = [await enqueue("shop/dead"), await enqueue("bank/dead")];
+    const update = (id: string, key: string) =>
+      cluster.send(`POST /v1/queues/shop/mail/update`, {
+        as: "shop",
+        headers: { "idempotency-key": key },
+        json: { id, json: "new" },
+      });
+
+    assertEquals(await (await update(own, "first")).json(), { id: own });
+    assertEquals(await Promise.all([queue.update(own, "newer"), queue.cancel(own)]), [true, true]);
+    assertEquals(await (await update(own, "first")).json(), { id: own });
+
+    await assertRejects(() => queue.update(foreign, "new"), ForbiddenError, '"bank/dead"');
+    const refusal = await update(foreign, "second");
+    assertEquals([refusal.status, (await refusal.json()).code], [403, "forbidden"]);
+    assertEquals((await queue.get(foreign))?.message, "old");
+  },
+);

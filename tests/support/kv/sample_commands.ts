@@ -77,7 +77,7 @@ export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
       mutation(
         "enqueue",
         "k1",
-        queueMessage({}, {}, { ids: [{ version: 1, position: 0 }], writableKeys: [bytes("k2")] }),
+        queueMessage({}, {}, { ids: [{ version: 1, position: 0 }], writable: [] }),
       ),
     ]),
   ],
