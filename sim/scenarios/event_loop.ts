@@ -76,7 +76,9 @@ export const EVENT_LOOP_SCENARIOS = [
     others.stop();
     c.until("the first write succeeds", () => first.isDone);
     c.log("nodes 2 and 3 have entry 3 in memory, not yet applied, when they read the next message");
-    c.put("y", "2", { at: 1 });
+    // With the same layout as the first write, so that it would still be a valid command in its place.
+    const second = c.startPut("y", "2", { at: 1 });
+    c.until("the second write succeeds", () => second.isDone);
     c.settle();
   }),
 
