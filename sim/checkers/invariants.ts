@@ -143,7 +143,15 @@ export const INVARIANTS = {
   },
   "queue-limits": {
     source: "drafty",
-    description: "no job starts in a paused queue, or beyond a concurrency limit or rate limit",
+    description: "no job starts during a pause of its queue or tenant, and neither exceeds a limit",
+  },
+  "queue-turns": {
+    source: "drafty",
+    description: "no tenant gets two turns while another waits with a job of the same priority",
+  },
+  "queue-contents": {
+    source: "drafty",
+    description: "a purge deletes its jobs at one moment, a change is made in place, and no job is lost",
   },
   "queue-deduplication": {
     source: "drafty",

@@ -1,8 +1,6 @@
 /**
- * Checks the order, the limits and the deduplication of one queue after every log entry.
- *
- * It takes each job's controls and the queue's settings from the log, and asks the store only which state
- * each job is in. A store that misreads or forgets a control is therefore caught.
+ * Checks one queue after every log entry: that each job starts only when its group, its tenant and the queue
+ * allow it, and in its turn, and that a claim leaves no job that could start.
  *
  * @module
  */
@@ -10,248 +8,242 @@ import {
   type Atomic,
   ATOMIC_RESULT,
   ByteReader,
-  ByteWriter,
-  type ConfigureQueue,
   type Consume,
-  decodeQueueMessage,
   decodeTimestamp,
-  DELIVERIES,
   DUPLICATES,
   type Entry,
-  KEY_VALUE_PAIR,
-  MAX_PRIORITY,
-  type MessageId,
   QUEUE_RESULT,
+  type QueueName,
+  type QueueResult,
+  type Schema,
   STORE_COMMANDS,
-  STORE_QUERIES,
-  SUSPECT_LAPSES,
 } from "../../packraft/mod.ts";
-import { QueueKeys, type QueueState, toQueueState } from "../../src/encodings/mod.ts";
 import { checkQuotaResult, type Store } from "../../src/kv/mod.ts";
 import { LoggedCommand, type WriteResult } from "../../src/state_machine/mod.ts";
-import { Violation } from "./violation.ts";
+import { formatId, isChecked, type Job, JobsModel } from "./queue_jobs.ts";
+import { LimitsModel } from "./queue_limits.ts";
 
-/** The name of the queue that is checked. */
-export const CHECKED_QUEUE = "ordered";
-const KEYS = new QueueKeys("", new TextEncoder().encode(CHECKED_QUEUE));
-
-interface Job {
-  readonly id: MessageId;
-  /** In hex, like the deduplication id. Empty for none. */
-  readonly group: string;
-  readonly priority: number;
-  readonly until: "started" | "finished";
-  /** Empty once the job has freed it. */
-  deduplicationId: string;
-  state: QueueState;
-  /** The version of its claim, or 0 if it is not claimed. */
-  claim: number;
-  isSuspect: boolean;
-  /** When it first became ready: the log index, and a fraction for its position in a transaction. */
-  joinedAt: number;
-}
+const decoder = new TextDecoder();
 
 export class QueueChecker {
-  /** How often the rarer cases have happened, to show that a run has exercised them. */
-  readonly counts = { starts: 0, duplicates: 0, heldByLimit: 0, heldByGroup: 0 };
-  #jobs: Job[] = [];
-  readonly #settings = {
-    isPaused: 0,
-    concurrency: 0,
-    groupConcurrency: 0,
-    rateMax: 0,
-    rateWindowMs: 0,
-    failedRetentionMs: 0,
+  readonly #jobs = new JobsModel();
+  readonly #limits = new LimitsModel();
+  readonly #counts = {
+    starts: 0,
+    heldByLimit: 0,
+    heldByTenant: 0,
+    heldByGroup: 0,
+    suspectStarts: 0,
+    passedSuspects: 0,
+    contestedTurns: 0,
+    fullTenants: 0,
   };
-  /** The elapsed time of each start since the rate limit was last changed. */
-  #startsMs: number[] = [];
+  /** By tenant, the versions of its last start, and of its last start by a new claim. */
+  readonly #lastStarts = new Map<string, number>();
+  readonly #lastTurns = new Map<string, number>();
   #index = 0;
-  #elapsedMs = 0;
+
+  /** How often the rarer cases have happened, to show that a run has exercised them. */
+  get counts() {
+    return { ...this.#counts, ...this.#jobs.counts };
+  }
 
   /** Called whenever a node has applied an entry. Only the first node to do so is checked. */
   onApplied(entry: Entry, result: WriteResult | undefined, store: Store): void {
     if (entry.index <= this.#index) return;
     this.#index = entry.index;
-    this.#elapsedMs += (entry.headers && decodeTimestamp(entry.headers))?.passedMs ?? 0;
-    const started = this.#observe(store);
-    for (const job of started) this.#checkStart(job);
-    if (result?.kind !== "done" || result.index !== entry.index) return;
-    const { command } = new LoggedCommand(entry);
-    const { atomic, configureQueue, consume } = STORE_COMMANDS;
-    if (command[0] !== 0 || checkQuotaResult(result.result) !== undefined) return;
-    const [fields, outcome] = [new ByteReader(command, 2), new ByteReader(result.result)];
-    if (command[1] === atomic.number) this.#onAtomic(atomic.schema.read(fields), outcome);
-    if (command[1] === configureQueue.number) this.#onConfigure(configureQueue.schema.read(fields));
-    if (command[1] === consume.number) this.#checkClaim(consume.schema.read(fields), outcome, started);
-  }
-
-  /** Updates each job's state, and returns the jobs that have started. */
-  #observe(store: Store): Job[] {
-    const started: Job[] = [];
-    this.#jobs = this.#jobs.filter((job) => {
-      const found = findMessage(store, job.id);
-      if (found === undefined) return false;
-      if (found.claim !== 0 && found.claim !== job.claim) started.push(job);
-      Object.assign(job, found);
-      if (job.state !== "delayed") job.joinedAt = Math.min(job.joinedAt, this.#index);
-      if (job.state === "failed" || (job.claim > 0 && job.until === "started")) job.deduplicationId = "";
-      return true;
-    });
+    this.#limits.elapsedMs += (entry.headers && decodeTimestamp(entry.headers))?.passedMs ?? 0;
+    const jobs = this.#jobs;
+    jobs.observe(entry.index, store);
     // Latest first, so that a job that has overtaken another is reported as such.
-    return started.reverse();
+    const started = jobs.all.filter(({ before, now }) => now.claim !== 0 && now.claim !== before.claim)
+      .reverse();
+    for (const job of started) this.#checkStart(job);
+    if (result?.kind === "done" && result.index === entry.index) {
+      this.#onCommand(new LoggedCommand(entry).command, result.result, started, store);
+    }
+    jobs.verify();
+    for (const { tenant, now } of started) {
+      this.#lastStarts.set(tenant, entry.index);
+      if (now.claim === entry.index) this.#lastTurns.set(tenant, entry.index);
+    }
   }
 
-  get #groupConcurrency(): number {
-    return this.#settings.groupConcurrency || 1;
+  #onCommand(command: Uint8Array, result: Uint8Array, started: readonly Job[], store: Store): void {
+    if (command[0] !== 0) return;
+    const { atomic, changeMessages, configureQueue, configureTenant, consume, purge, purgeGroup } =
+      STORE_COMMANDS;
+    const [fields, outcome] = [new ByteReader(command, 2), new ByteReader(result)];
+    if (command[1] === atomic.number) return this.#onAtomic(atomic.schema.read(fields), result, store);
+    const on = <T extends QueueName>(kind: { number: number; schema: Schema<T> }, act: (each: T) => void) => {
+      if (command[1] !== kind.number || checkQuotaResult(result) !== undefined) return;
+      const decoded = kind.schema.read(fields);
+      if (isChecked(decoded) && ATOMIC_RESULT.read(outcome).status === "done") act(decoded);
+    };
+    const jobs = this.#jobs;
+    on(configureQueue, ({ changes }) => this.#limits.configure("", changes));
+    on(configureTenant, ({ tenant, changes }) => this.#limits.configure(decoder.decode(tenant), changes));
+    on(consume, (command) => this.#onConsume(command, QUEUE_RESULT.read(outcome), started));
+    on(purge, (command) => jobs.purge(command, QUEUE_RESULT.read(outcome)));
+    on(changeMessages, ({ action }) => jobs.allowDeletion(() => action === "delete"));
+    on(purgeGroup, ({ group }) => {
+      jobs.allowDeletion((job) => job.tenant === "" && job.group === decoder.decode(group));
+    });
+  }
+
+  #onAtomic({ database, mutations }: Atomic, result: Uint8Array, store: Store): void {
+    const enqueues = mutations.filter(({ kind }) => kind === "enqueue").entries()
+      .filter(([, { key }]) => isChecked({ database, queue: key })).toArray();
+    if (enqueues.length === 0) return;
+    const outcome = new ByteReader(result);
+    const isFull = isTenantFull(result);
+    if (!isFull && (checkQuotaResult(result) || ATOMIC_RESULT.read(outcome).status !== "done")) return;
+    const jobs = this.#jobs;
+    const duplicates = !isFull && outcome.remaining > 0 ? DUPLICATES.read(outcome) : [];
+    const plan = jobs.plan(new Map(enqueues));
+    const added = plan.filter(({ kind }) => kind === "add").map(({ job }) => job);
+    const overflows = Map.groupBy(added, ({ tenant }) => tenant).entries().some(([tenant, { length }]) =>
+      jobs.all.filter((job) => job.tenant === tenant).length + length > this.#limits.findMaxJobs(tenant)
+    );
+    if (isFull !== overflows) {
+      jobs.fail(
+        "queue-limits",
+        isFull ? "rejected jobs that their tenant has room for" : "overfilled a tenant",
+      );
+    }
+    if (isFull) this.#counts.fullTenants++;
+    else jobs.enqueue(plan, duplicates, store);
   }
 
   #checkStart(job: Job): void {
-    const { isPaused, concurrency, rateMax, rateWindowMs } = this.#settings;
-    const fail = (invariant: "queue-order" | "queue-limits", problem: string): never => {
-      throw new Violation(invariant, `entry ${this.#index} started job ${formatId(job.id)}, ${problem}`);
-    };
-    this.counts.starts++;
-    this.#startsMs = [
-      ...this.#startsMs.filter((atMs) => atMs > this.#elapsedMs - rateWindowMs),
-      this.#elapsedMs,
-    ];
-    if (isPaused) fail("queue-limits", "but the queue is paused");
-    if (rateMax > 0 && this.#startsMs.length > rateMax) {
-      fail("queue-limits", `more than ${rateMax} in ${rateWindowMs} ms`);
+    const fail = (invariant: "queue-order" | "queue-limits", problem: string): never =>
+      this.#jobs.fail(invariant, `started job ${formatId(job.id)}, ${problem}`);
+    this.#counts.starts++;
+    for (const tenant of new Set(["", job.tenant])) {
+      const limit = this.#limits.start(tenant, this.#countClaimedIn(tenant));
+      if (limit) fail("queue-limits", `but ${tenant ? `its tenant "${tenant}"` : "the queue"} ${limit}`);
     }
-    if (concurrency > 0 && countClaimed(this.#jobs) > concurrency) {
-      fail("queue-limits", `more than ${concurrency} at a time`);
-    }
-    if (job.group === "") return;
-    const group = this.#jobs.filter(({ group }) => group === job.group);
+    const { groupConcurrency } = this.#limits;
+    const group = this.#jobs.findGroup(job);
+    const ahead = group.find(({ place, now, waitsAsSuspect }) =>
+      place < job.place && (groupConcurrency === 1 || (now.state === "ready" && !waitsAsSuspect))
+    );
     // A late extension of a lapsed claim continues a job that has started in its turn.
-    const isExtension = job.claim !== this.#index;
-    const ahead = group.find(({ joinedAt, state }) =>
-      joinedAt < job.joinedAt && (this.#groupConcurrency === 1 || state === "ready")
-    );
-    if (ahead !== undefined && !isExtension) {
-      fail("queue-order", `before the ${ahead.state} job ${formatId(ahead.id)} of its group`);
+    if (ahead !== undefined && job.now.claim === this.#index) {
+      fail("queue-order", `before the ${ahead.now.state} job ${formatId(ahead.id)} of its group`);
     }
-    if (countClaimed(group) > this.#groupConcurrency) {
-      fail("queue-limits", `more than ${this.#groupConcurrency} of its group at a time`);
+    if (countClaimed(group) > groupConcurrency) {
+      fail("queue-limits", `more than ${groupConcurrency} of its group at a time`);
     }
   }
 
-  /**
-   * Checks that a claim has left no job that could start, and has passed over none with a higher priority.
-   */
-  #checkClaim(command: Consume, outcome: ByteReader, started: readonly Job[]): void {
-    if (!isChecked(command) || command.limit === 0 || ATOMIC_RESULT.read(outcome).status !== "done") return;
-    const { count, suspects, hasSuspects } = QUEUE_RESULT.read(outcome);
-    const { isPaused, concurrency, rateMax } = this.#settings;
-    const ready = this.#jobs.filter(({ state }) => state === "ready");
-    // Suspects run alone, whatever their priority.
-    if (hasSuspects || suspects.length > 0 || ready.some(({ isSuspect }) => isSuspect)) return;
-    const startable = ready.filter((job) => this.#canStart(job));
-    if (startable.length < ready.length) this.counts.heldByGroup++;
-    for (const job of startable) {
-      // With a higher limit, this job may have come to the front of its group with the claim's last start.
-      if (started.some(({ group }) => group !== "" && group === job.group)) continue;
-      const lower = started.find(({ priority, claim }) => priority < job.priority && claim === this.#index);
-      if (lower === undefined) continue;
-      throw new Violation(
+  #onConsume(command: Consume, result: QueueResult, started: readonly Job[]): void {
+    const jobs = this.#jobs;
+    // A claim from before a job was changed cannot complete it.
+    jobs.allowDeletion((job) =>
+      command.updates.some(({ action, id, claim }) =>
+        action === "acknowledge" && formatId(id) === formatId(job.id) && claim > job.changedAt
+      )
+    );
+    const claimed = started.filter(({ now }) => now.claim === this.#index);
+    if (result.count !== claimed.length) jobs.fail("queue-contents", "started a job that had been deleted");
+    const ready = jobs.all.filter(({ now }) => now.state === "ready");
+    const isReportable = (job: Job) =>
+      job.waitsAsSuspect && this.#allows("") !== "no" &&
+      (job.tenant === "" || this.#allows(job.tenant) !== "no");
+    if (result.hasSuspects && !ready.some((job) => isReportable(job) || job.mayStartLate)) {
+      jobs.fail("queue-order", "told its worker to make room for a suspect, but none can start");
+    }
+    this.#counts.suspectStarts += result.suspects.length;
+    if (command.limit === 0 || result.suspects.length > 0) return;
+    const startable = this.#findStartable(ready);
+    const [ordinary, suspects] = [false, true].map((kind) =>
+      startable.filter(({ now }) => now.isSuspect === kind)
+    ) as [Job[], Job[]];
+    for (const job of ordinary) this.#checkPassedOver(job, claimed, started);
+    if (result.hasSuspects && claimed.length > 0) this.#counts.passedSuspects++;
+    if (this.#allows("") !== "yes") return void (this.#counts.heldByLimit += Math.sign(startable.length));
+    // A worker that waits for jobs may get none until it knows of a suspect.
+    const isTold = result.hasSuspects && command.idleMs > 0 && result.count === 0;
+    // A suspect may have come to the front of its group only with this claim.
+    const suspect = suspects.find((job) => !claimed.some(({ tenant }) => tenant === job.tenant));
+    const left = (command.acceptsSuspect ? suspect : undefined) ??
+      (result.count < command.limit && !isTold ? ordinary[0] : undefined);
+    if (left !== undefined) jobs.fail("queue-order", `left job ${formatId(left.id)}, which could start`);
+  }
+
+  /** Checks that the jobs that a claim has taken come before one that it has left, which could start. */
+  #checkPassedOver(job: Job, claimed: readonly Job[], started: readonly Job[]): void {
+    const jobs = this.#jobs;
+    // With a higher limit, this job may have come to the front of its group with the claim's last start.
+    if (jobs.findGroup(job).some((other) => started.includes(other))) return;
+    const lower = claimed.find(({ priority }) => priority < job.priority);
+    if (lower !== undefined) {
+      jobs.fail(
         "queue-order",
-        `entry ${this.#index} started job ${formatId(lower.id)} before ${
+        `started job ${formatId(lower.id)} before ${formatId(job.id)}, whose priority is higher`,
+      );
+    }
+    if (started.some(({ tenant }) => tenant === job.tenant)) return;
+    const waitingSince = Math.max(job.id.version, this.#lastStarts.get(job.tenant) ?? 0);
+    const rivals = claimed.filter(({ priority }) => priority === job.priority);
+    for (const [tenant, { length }] of Map.groupBy(rivals, ({ tenant }) => tenant)) {
+      this.#counts.contestedTurns++;
+      if (length === 1 && (this.#lastTurns.get(tenant) ?? 0) <= waitingSince) continue;
+      jobs.fail(
+        "queue-turns",
+        `gave tenant "${tenant}" a second turn while job ${
           formatId(job.id)
-        }, whose priority is higher`,
+        } of "${job.tenant}" waited for one`,
       );
     }
-    if (count === command.limit || startable[0] === undefined) return;
-    if (isPaused || rateMax > 0 || (concurrency > 0 && countClaimed(this.#jobs) >= concurrency)) {
-      return void this.counts.heldByLimit++;
-    }
-    throw new Violation(
-      "queue-order",
-      `entry ${this.#index} left job ${formatId(startable[0].id)}, which could start`,
+  }
+
+  /** The ready jobs that their groups and tenants certainly let start. */
+  #findStartable(ready: readonly Job[]): Job[] {
+    const { groupConcurrency } = this.#limits;
+    // Jobs without a group wait in one line for each priority.
+    const lines = Map.groupBy(
+      ready,
+      ({ tenant, group, priority }) => JSON.stringify([tenant, group || priority]),
     );
-  }
-
-  /** Whether a ready job's group certainly lets it start. */
-  #canStart(job: Job): boolean {
-    const others = this.#jobs.filter((other) =>
-      job.group !== "" && other.group === job.group && other !== job
-    );
-    if (others.some(({ state, joinedAt }) => state === "ready" && joinedAt <= job.joinedAt)) return false;
-    if (this.#groupConcurrency > 1) return countClaimed(others) < this.#groupConcurrency;
-    return others.every(({ state, joinedAt }) => state === "ready" || joinedAt === Infinity);
-  }
-
-  #onConfigure(command: ConfigureQueue): void {
-    if (!isChecked(command)) return;
-    for (const { name, value } of command.changes) Object.assign(this.#settings, { [name]: value });
-    if (command.changes.some(({ name }) => name === "rateMax")) this.#startsMs = [];
-  }
-
-  #onAtomic({ database, mutations }: Atomic, outcome: ByteReader): void {
-    if (ATOMIC_RESULT.read(outcome).status !== "done") return;
-    const duplicates = outcome.remaining > 0 ? DUPLICATES.read(outcome) : [];
-    for (
-      const [position, { key, value, ttlMs }] of mutations.filter(({ kind }) => kind === "enqueue").entries()
-    ) {
-      if (!isChecked({ database, queue: key })) continue;
-      const controls = decodeQueueMessage(value)?.controls;
-      const deduplicationId = controls?.deduplicationId.toHex() ?? "";
-      const holder = this.#jobs.find((job) =>
-        deduplicationId !== "" && job.deduplicationId === deduplicationId
-      );
-      const [expected, actual] = [holder, duplicates.find((each) => each.position === position)]
-        .map((job) => job === undefined ? "new" : `a duplicate of ${formatId(job.id)}`);
-      if (actual !== expected) {
-        throw new Violation(
-          "queue-deduplication",
-          `enqueue ${position} of entry ${this.#index} was ${actual}, but is ${expected}`,
-        );
+    const startable = lines.values().flatMap((line) => {
+      const first = line.sort((a, b) => a.place - b.place)[0]!;
+      const group = this.#jobs.findGroup(first);
+      const isOrdered = group.length > 0 && groupConcurrency === 1;
+      const isHeld = isOrdered
+        ? group.some(({ now, hasJoined }) => hasJoined && now.state !== "ready")
+        : countClaimed(group) >= groupConcurrency;
+      if (isHeld) return (this.#counts.heldByGroup++, []);
+      if (first.tenant !== "" && this.#allows(first.tenant) !== "yes") {
+        return (this.#counts.heldByTenant++, []);
       }
-      if (holder !== undefined) {
-        this.counts.duplicates++;
-        continue;
-      }
-      this.#jobs.push({
-        id: { version: this.#index, position },
-        group: controls?.group.toHex() ?? "",
-        priority: MAX_PRIORITY - (controls?.rank ?? MAX_PRIORITY),
-        until: controls?.until ?? "finished",
-        deduplicationId,
-        state: ttlMs > 0 ? "delayed" : "ready",
-        claim: 0,
-        isSuspect: false,
-        // After the delayed jobs that became due at this entry.
-        joinedAt: ttlMs > 0 ? Infinity : this.#index + (position + 1) / (mutations.length + 1),
-      });
-    }
+      // A suspect holds back only an ordered group. Without a group, a job's place changes with each retry.
+      const isFirstKnown = group.length > 0 || line.every(({ now }) => now.isSuspect);
+      return [
+        ...first.now.isSuspect && isFirstKnown ? [first] : [],
+        ...(isOrdered ? [first] : line).filter(({ waitsAsSuspect }) => !waitsAsSuspect).slice(0, 1),
+      ];
+    });
+    return startable.filter(({ mayStartLate }) => !mayStartLate).toArray();
+  }
+
+  /** @param tenant empty for the whole queue */
+  #allows(tenant: string): ReturnType<LimitsModel["allows"]> {
+    return this.#limits.allows(tenant, this.#countClaimedIn(tenant));
+  }
+
+  #countClaimedIn(tenant: string): number {
+    return countClaimed(this.#jobs.all.filter((job) => tenant === "" || job.tenant === tenant));
   }
 }
 
-function isChecked({ database, queue }: Pick<Consume, "database" | "queue">): boolean {
-  return database === KEYS.database && queue.toHex() === KEYS.queue.toHex();
-}
-
-/** Looks up a message of the checked queue. */
-export function findMessage(
-  store: Store,
-  id: MessageId,
-): Pick<Job, "state" | "claim" | "isSuspect"> | undefined {
-  const { number, schema } = STORE_QUERIES.queueMessage;
-  const query = new ByteWriter(64);
-  query.raw(Uint8Array.of(0, number));
-  schema.write(query, { database: KEYS.database, queue: KEYS.queue, id });
-  const [found] = store.machine.query(query.finish());
-  if (found === undefined) return undefined;
-  const { key, value } = KEY_VALUE_PAIR.read(new ByteReader(found));
-  const { section, order } = KEYS.parseLocation(key)!;
-  const isSuspect = DELIVERIES.read(new ByteReader(value)).lapsedClaims.length >= SUSPECT_LAPSES;
-  return { state: toQueueState(section), claim: section === "claimed" ? order : 0, isSuspect };
+/** Whether a command was rejected because of a tenant's `maxJobs`. */
+export function isTenantFull(result: Uint8Array): boolean {
+  const response = checkQuotaResult(result);
+  return response?.type === "ErrorResponse" && response.reason === "tenantFull";
 }
 
 function countClaimed(jobs: readonly Job[]): number {
-  return jobs.filter(({ claim }) => claim > 0).length;
-}
-
-function formatId({ version, position }: MessageId): string {
-  return `${version}/${position}`;
+  return jobs.filter(({ now }) => now.claim > 0).length;
 }

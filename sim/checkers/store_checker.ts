@@ -36,6 +36,7 @@ import {
 } from "./store_model.ts";
 import { formatChanges, formatEntries, formatOutcome } from "./store_format.ts";
 import { LeaseChecker } from "./lease_checker.ts";
+import { isTenantFull } from "./queue_checker.ts";
 import { Violation } from "./violation.ts";
 
 /** The model's state after an entry. */
@@ -117,6 +118,7 @@ export class StoreChecker {
   }
 
   #checkResult(entry: Entry, result: Uint8Array): void {
+    if (isTenantFull(result)) return; // `QueueChecker` knows the tenants' limits
     const { command } = new LoggedCommand(entry);
     const voters = this.#members?.filter(({ role }) => role === "voter") ?? [];
     const quotaBytes = Math.min(...voters.map(({ id }) => this.#quotaBytes.get(id) ?? Infinity));

@@ -26,7 +26,7 @@ import { FlatTransaction, type RequestOp } from "../../src/service/mod.ts";
 import type { SimClient } from "../workload/client.ts";
 import { createJob } from "../workload/queue_client.ts";
 import { encodeOperation } from "../workload/store_client.ts";
-import { findMessage } from "../checkers/queue_checker.ts";
+import { findMessage } from "../checkers/queue_jobs.ts";
 import { decodeOutcome, WatchChecker } from "../checkers/store_checker.ts";
 import { formatOutcome } from "../checkers/store_format.ts";
 import { Violation } from "../checkers/violation.ts";

@@ -3,6 +3,9 @@
  *
  * @module
  */
+import type { SettingChange } from "../../packraft/mod.ts";
+import { encodeTenant, type EnqueueOptions } from "../../src/calls/mod.ts";
+import type { ScenarioContext } from "../dsl/context.ts";
 import { Violation } from "../checkers/violation.ts";
 import { initialConfiguration } from "../bootstrap.ts";
 import { scenario } from "../dsl/scenario.ts";
@@ -10,6 +13,21 @@ import { setMutation } from "../dsl/store_steps.ts";
 import { SERVICE_SCENARIOS } from "../etcd/scenarios.ts";
 import { SLICED_SCENARIOS } from "../etcd/sliced_scenarios.ts";
 import { createJob, QUEUE } from "../workload/queue_client.ts";
+
+function createQueueSteps(c: ScenarioContext) {
+  return {
+    enqueue(description: string, ...jobs: EnqueueOptions[]): void {
+      const mutations = jobs.map((job) => createJob(job));
+      c.store.submit(description, "atomic", { database: "", checks: [], mutations });
+    },
+    claim(limit = 5): void {
+      const fields = { updates: [], limit, acceptsSuspect: false, ttlMs: 60_000 };
+      const idle = { consumer: 0, idleMs: 0, idleVersion: 0 };
+      c.store.start(`claim up to ${limit} jobs`, "consume", { ...QUEUE, ...fields, ...idle });
+      c.advance(1_200);
+    },
+  };
+}
 
 export const STORE_SCENARIOS = [
   scenario("lost-update", {
@@ -164,21 +182,7 @@ export const STORE_SCENARIOS = [
     source: "drafty",
   }, (c) => {
     c.elect(1);
-    const enqueue = (description: string, ...jobs: Parameters<typeof createJob>[0][]) =>
-      c.store.submit(description, "atomic", { database: "", checks: [], mutations: jobs.map(createJob) });
-    const claim = () => {
-      const fields = {
-        updates: [],
-        limit: 5,
-        acceptsSuspect: false,
-        ttlMs: 60_000,
-        consumer: 0,
-        idleMs: 0,
-        idleVersion: 0,
-      };
-      c.store.start("claim up to 5 jobs", "consume", { ...QUEUE, ...fields });
-      c.advance(1_200);
-    };
+    const { enqueue, claim } = createQueueSteps(c);
     const deduplication = { id: "x", until: "finished" } as const;
     c.advance(1_000); // for the feature level to be raised
     enqueue("enqueue a job with an id, and an urgent one of the same group", { group: "a", deduplication }, {
@@ -195,6 +199,26 @@ export const STORE_SCENARIOS = [
       }],
     });
     for (let count = 0; count < 4; count++) claim();
+  }),
+
+  scenario("queue-tenants", {
+    nodes: 3,
+    description: "a queue's tenants take turns, and each keeps to its own limit and pause",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    const { enqueue, claim } = createQueueSteps(c);
+    const configure = (description: string, tenant: string, ...changes: SettingChange[]) =>
+      c.store.submit(description, "configureTenant", { ...QUEUE, tenant: encodeTenant(tenant), changes });
+    c.advance(1_000); // for the feature level to be raised
+    for (const tenant of ["a", "b"]) {
+      enqueue(`enqueue 6 jobs of tenant "${tenant}"`, ...Array(6).fill({ tenant }));
+    }
+    claim(4);
+    configure('allow tenant "a" 3 jobs at a time', "a", { name: "tenantConcurrency", value: 3 });
+    configure('pause tenant "b" for 2 s', "b", { name: "pauseMs", value: 2_000 });
+    configure('pause tenant "b" for 0.1 s', "b", { name: "pauseMs", value: 100 });
+    for (let count = 0; count < 3; count++) claim();
   }),
 
   scenario("watch-resumes", {

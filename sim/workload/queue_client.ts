@@ -9,6 +9,7 @@ import {
   ByteReader,
   type ClaimUpdate,
   KEY_VALUE_PAIR,
+  type MessageId,
   type Mutation,
   type SettingChange,
   STORE_COMMANDS,
@@ -20,24 +21,35 @@ import {
   encodePayload,
   type EnqueueOptions,
 } from "../../src/calls/mod.ts";
-import { QueueKeys } from "../../src/encodings/mod.ts";
-import { CHECKED_QUEUE } from "../checkers/queue_checker.ts";
+import { QUEUE_STATES, QueueKeys } from "../../src/encodings/mod.ts";
+import { CHECKED_QUEUE } from "../checkers/queue_jobs.ts";
 import type { EventQueue, Random } from "../platform/mod.ts";
 import type { SimClient } from "./client.ts";
 import { encodeOperation } from "./store_client.ts";
 
 const encoder = new TextEncoder();
 export const QUEUE = { database: "", queue: encoder.encode(CHECKED_QUEUE) };
-const GROUPS = ["a", "b", "c"];
+const TENANTS = ["", "s", "t"];
+const GROUPS = ["", "a", "b"];
+const MAX_PAYLOAD = 1_000_000;
+/** More jobs than one entry makes ready (500), and than two entries free after a purge (250 each). */
+export const FLOOD_JOBS = 600;
+/** The share of the clients that cause a flood. It is low because each of its jobs is checked at every entry. */
+const FLOOD_CHANCE = 0.05;
 const THINK_MS = 60;
 const ACTIONS: readonly ClaimUpdate["action"][] = [
   ...Array(6).fill("acknowledge"),
   ...["extend", "extend", "fail", "fail", "failPermanently", "postpone", "release", "releaseToFront"],
 ];
 
-/** An enqueue to the checked queue, of a job that is retried once. */
-export function createJob(options: EnqueueOptions): Mutation {
-  return createEnqueue("", CHECKED_QUEUE, encodePayload(0), { backoffScheduleMs: [200], ...options });
+/**
+ * An enqueue to the checked queue, of a job that is retried once.
+ *
+ * @param target a job whose message to replace instead
+ */
+export function createJob(options: EnqueueOptions, message = 0, target?: MessageId): Mutation {
+  const payload = encodePayload(message);
+  return createEnqueue("", CHECKED_QUEUE, payload, { backoffScheduleMs: [200], ...options }, target);
 }
 
 export class QueueClient {
@@ -46,16 +58,26 @@ export class QueueClient {
   readonly #random: Random;
   /** The claims that it has not settled, some of which have lapsed. */
   readonly #claims: Pick<ClaimUpdate, "id" | "claim">[] = [];
+  /** The last few jobs that it has enqueued or claimed. */
+  #ids: MessageId[] = [{ version: 1, position: 0 }];
+  readonly #floodSteps: (() => void)[];
+  #actionsBeforeFlood: number;
   #isStopped = false;
 
   constructor(events: EventQueue, client: SimClient, random: Random) {
     this.#events = events;
     this.#client = client;
     this.#random = random;
+    this.#floodSteps = random.chance(FLOOD_CHANCE) ? this.#planFlood() : [];
+    this.#actionsBeforeFlood = 10 + random.below(30);
   }
 
   start(): void {
-    this.#events.after(this.#random.between(0, 2 * THINK_MS), () => this.#isStopped || this.#act());
+    const isFlooding = this.#floodSteps.length > 0 && this.#actionsBeforeFlood < 0;
+    this.#events.after(
+      isFlooding ? 0 : this.#random.between(0, 2 * THINK_MS),
+      () => this.#isStopped || this.#act(),
+    );
   }
 
   stop(): void {
@@ -65,41 +87,81 @@ export class QueueClient {
   #act(): void {
     const random = this.#random;
     const roll = random.next();
-    if (roll < 0.2) {
-      const mutations = Array.from({ length: 1 + random.below(2) }, () => this.#randomEnqueue());
-      this.#submit("atomic", { database: "", checks: [], mutations });
-    } else if (roll < 0.85) this.#consume();
-    else if (roll < 0.93) this.#submit("configureQueue", { ...QUEUE, changes: this.#randomChanges() });
+    const tenant = encoder.encode(random.pick(TENANTS));
+    const group = encoder.encode(random.pick(GROUPS));
+    if (this.#floodSteps.length > 0 && --this.#actionsBeforeFlood < 0) this.#floodSteps.shift()!();
+    else if (roll < 0.23) this.#enqueue(Array.from({ length: 1 + random.below(3) }, () => this.#randomJob()));
+    else if (roll < 0.27) this.#enqueue([createJob({}, random.below(MAX_PAYLOAD), random.pick(this.#ids))]);
+    else if (roll < 0.85) this.#consume();
+    else if (roll < 0.95) this.#configure(tenant);
     else if (roll < 0.97) {
       const action = random.pick(["retry", "delete"] as const);
       this.#submit("changeMessages", { ...QUEUE, action, state: "failed", ids: [], limit: 2 });
-    } else {
-      const state = random.pick(["any", "claimed", "delayed"] as const);
-      this.#submit("purgeGroup", { ...QUEUE, group: encoder.encode(random.pick(GROUPS)), state, limit: 5 });
+    } else if (roll < 0.975 && tenant.length > 0) this.#submit("retryTenant", { ...QUEUE, tenant, limit: 2 });
+    else {
+      const state = random.pick(["any", ...QUEUE_STATES] as const);
+      if (roll < 0.985 && group.length > 0) this.#submit("purgeGroup", { ...QUEUE, group, state, limit: 5 });
+      else this.#submit("purge", { ...QUEUE, tenant, group, state });
     }
   }
 
-  #randomEnqueue(): Mutation {
-    const random = this.#random;
-    return createJob({
-      group: random.pick(["", ...GROUPS]) || undefined,
-      priority: random.pick([0, 0, 1, -1]),
-      deduplication: random.chance(0.5)
-        ? { id: random.pick(["x", "y"]), until: random.pick(DEDUPLICATION_ENDS) }
-        : undefined,
-      delayMs: random.pick([0, 0, 0, 300]),
-    });
+  #enqueue(mutations: Mutation[]): void {
+    this.#submit("atomic", { database: "", checks: [], mutations });
   }
 
-  #randomChanges(): SettingChange[] {
+  #randomJob(options?: EnqueueOptions): Mutation {
     const random = this.#random;
-    const rateMax = random.pick([0, 0, 3]);
-    return random.pick<SettingChange[]>([
-      [{ name: "isPaused", value: random.pick([0, 0, 0, 1]) }],
+    const until = random.pick(DEDUPLICATION_ENDS);
+    const replace = until === "started" && random.chance(0.6);
+    return createJob({
+      tenant: random.pick(TENANTS) || undefined,
+      group: random.pick(GROUPS) || undefined,
+      priority: random.pick([0, 0, 0, 1, -1]),
+      deduplication: random.chance(0.4) ? { id: random.pick(["x", "y"]), until, replace } : undefined,
+      delayMs: random.pick([0, 0, 0, 300]),
+      ...options,
+    }, random.below(MAX_PAYLOAD));
+  }
+
+  /**
+   * The steps of a flood, in which more jobs fall due, and are then purged, than the store handles in one
+   * entry. Other commands meet that work half done.
+   */
+  #planFlood(): (() => void)[] {
+    const random = this.#random;
+    const scope = { tenant: random.pick(TENANTS) || undefined, deduplication: undefined, delayMs: 1 };
+    const tenant = encoder.encode(random.chance(0.5) ? scope.tenant : "");
+    const state = random.pick(["any", "ready"] as const);
+    const purge = () => this.#submit("purge", { ...QUEUE, tenant, group: new Uint8Array(), state });
+    return [
+      () => this.#enqueue(Array.from({ length: FLOOD_JOBS }, () => this.#randomJob(scope))),
+      () => this.#enqueue(GROUPS.map(() => this.#randomJob({ ...scope, delayMs: 0 }))),
+      purge,
+      () => random.chance(0.5) ? this.#consume() : this.#enqueue([this.#randomJob(), this.#randomJob()]),
+      purge, // in case the first was lost
+    ];
+  }
+
+  /** @param tenant empty for the queue */
+  #configure(tenant: Uint8Array): void {
+    const random = this.#random;
+    const max = random.pick([0, 0, 3]);
+    const windowMs = max && random.pick([500, 800]);
+    const queueChanges: SettingChange[][] = [
       [{ name: "concurrency", value: random.pick([0, 2, 3]) }],
-      [{ name: "groupConcurrency", value: random.pick([0, 0, 2]) }],
-      [{ name: "rateMax", value: rateMax }, { name: "rateWindowMs", value: rateMax && 500 }],
+      [{ name: "groupConcurrency", value: random.pick([0, 2]) }],
+      [{ name: "rateMax", value: max }, { name: "rateWindowMs", value: windowMs }],
+    ];
+    const changes = random.pick<SettingChange[]>([
+      [{ name: "isPaused", value: random.pick([0, 0, 0, 1]) }],
+      [{ name: "pauseMs", value: random.pick([100, 1_000]) }],
+      [{ name: "tenantConcurrency", value: random.pick([0, 1, 2]) }],
+      [{ name: "tenantRateMax", value: max && 1 }, { name: "tenantRateWindowMs", value: windowMs }],
+      [{ name: "tenantMaxJobs", value: random.pick([0, 0, 5]) }],
+      ...tenant.length === 0 ? queueChanges : [],
     ]);
+    if (tenant.length === 0) this.#submit("configureQueue", { ...QUEUE, changes });
+    else this.#submit("configureTenant", { ...QUEUE, tenant, changes });
   }
 
   #consume(): void {
@@ -111,13 +173,13 @@ export class QueueClient {
       ...updates.filter(({ action }) => action === "extend").map(({ id, claim }) => ({ id, claim })),
     );
     const idle = { consumer: this.#client.id, idleMs: 0, idleVersion: 0 };
-    const limit = random.below(this.#claims.length > 2 ? 1 : 3);
+    const limit = random.below(this.#claims.length > 2 ? 1 : 4);
     this.#submit("consume", {
       ...QUEUE,
       ...idle,
       updates,
       limit,
-      acceptsSuspect: true,
+      acceptsSuspect: random.chance(0.3),
       ttlMs: random.pick([100, 2_000]),
     });
   }
@@ -126,9 +188,14 @@ export class QueueClient {
     const { number, schema } = STORE_COMMANDS[name];
     this.#client.submit(encodeOperation(number, schema, fields), (response) => {
       this.start();
-      if (response === "unknown" || response.type !== "ClaimResponse") return;
+      if (response === "unknown") return;
+      if (response.type === "SubmitResponse" && name === "atomic") {
+        this.#ids = [{ version: response.index, position: 0 }, ...this.#ids.slice(0, 3)];
+      }
+      if (response.type !== "ClaimResponse") return;
       for (const message of response.messages) {
         const { key } = KEY_VALUE_PAIR.read(new ByteReader(message));
+        this.#ids.push(QueueKeys.parseId(key));
         this.#claims.push({ id: QueueKeys.parseId(key), claim: response.index });
       }
     });

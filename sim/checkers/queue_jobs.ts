@@ -1,0 +1,307 @@
+/**
+ * A model of the jobs in one queue, for `QueueChecker`: which exist, what they contain, and their places in
+ * their groups.
+ *
+ * It takes all that from the log, and asks the store only which state each job is in and when its delay
+ * ends. A store that misreads or forgets a control is therefore caught.
+ *
+ * @module
+ */
+import {
+  ByteReader,
+  ByteWriter,
+  compareBytes,
+  decodeQueueMessage,
+  DELIVERIES,
+  type Duplicate,
+  KEY_VALUE_PAIR,
+  MAX_PRIORITY,
+  type MessageId,
+  type Mutation,
+  type Purge,
+  QUEUE_MESSAGE,
+  type QueueName,
+  type QueueResult,
+  STORE_QUERIES,
+  SUSPECT_LAPSES,
+} from "../../packraft/mod.ts";
+import { QueueKeys, type QueueState, toQueueState } from "../../src/encodings/mod.ts";
+import type { Store } from "../../src/kv/mod.ts";
+import type { InvariantName } from "./invariants.ts";
+import { Violation } from "./violation.ts";
+
+/** The name of the queue that is checked. */
+export const CHECKED_QUEUE = "ordered";
+const KEYS = new QueueKeys("", new TextEncoder().encode(CHECKED_QUEUE));
+const decoder = new TextDecoder();
+
+/** What the store has for a job. */
+interface Stored {
+  readonly state: QueueState;
+  /** The version of its claim, or 0 if it is not claimed. */
+  readonly claim: number;
+  /** The Unix time at which its delay ends, or Infinity if it is not delayed. */
+  readonly dueMs: number;
+  readonly attempts: number;
+  readonly lapseCount: number;
+  readonly isSuspect: boolean;
+  readonly payload: Uint8Array;
+}
+
+export interface Job {
+  readonly id: MessageId;
+  /** Empty for none, like the group. */
+  readonly tenant: string;
+  readonly group: string;
+  readonly priority: number;
+  readonly until: "started" | "finished";
+  /** Empty once the job has freed it. */
+  deduplicationId: string;
+  payload: Uint8Array;
+  /** The versions at which it last got a new payload, and a delay. */
+  changedAt: number;
+  delayedAt: number;
+  /** Its place in its group. Infinity until it is due. */
+  place: number;
+  /** Whether the store has made it ready since it got that place. */
+  hasJoined: boolean;
+  /** Whether it may have become ready as a suspect. It then waits as one, even if a lapse is withdrawn. */
+  waitsAsSuspect: boolean;
+  /** Whether a purge that may have released it has not reached it yet. */
+  mayStartLate: boolean;
+  /** After the previous entry, and after this one. */
+  before: Stored;
+  now: Stored;
+}
+
+export class JobsModel {
+  /** In the order of their ids. */
+  all: Job[] = [];
+  /** The jobs that the store had after the previous entry, and has no longer. */
+  gone: Job[] = [];
+  readonly counts = { duplicates: 0, changes: 0, putBehindDue: 0, purged: 0, slicedPurges: 0 };
+  #version = 0;
+  #timeMs = 0;
+  #lastPlace = 0;
+
+  /** Starts an entry: gives the jobs that are due their places, and reads each job's new state. */
+  observe(version: number, store: Store): void {
+    this.#version = version;
+    this.#timeMs = store.time.timeMs;
+    const due = this.all.filter(({ now }) => now.dueMs <= this.#timeMs);
+    due.sort((a, b) => a.now.dueMs - b.now.dueMs || a.delayedAt - b.delayedAt);
+    for (const job of due) this.#givePlace(job);
+    this.gone = [];
+    this.all = this.all.filter((job) => {
+      const found = findMessage(store, job.id);
+      if (found === undefined) return void this.gone.push(job);
+      [job.before, job.now] = [job.now, found];
+      // A claim can lapse, and an earlier lapse be withdrawn, in one entry.
+      const mayHaveLapsed = job.before.claim > 0 && found.attempts > job.before.attempts;
+      const mayBeSuspect = found.isSuspect || (mayHaveLapsed && job.before.lapseCount + 1 >= SUSPECT_LAPSES);
+      job.waitsAsSuspect = found.state === "ready" && (job.waitsAsSuspect || mayBeSuspect);
+      job.mayStartLate &&= found.state === "ready";
+      if (found.state === "failed" || (found.claim > 0 && job.until === "started")) job.deduplicationId = "";
+      return true;
+    });
+  }
+
+  /** Ends an entry, once its command has accounted for the jobs that it may delete. */
+  verify(): void {
+    if (this.gone[0]) this.fail("queue-contents", `lost job ${formatId(this.gone[0].id)}`);
+    for (const job of this.all) {
+      if (compareBytes(job.payload, job.now.payload) !== 0) {
+        this.fail("queue-contents", `left job ${formatId(job.id)} with the wrong message`);
+      }
+      if (job.hasJoined || job.now.state === "delayed") continue;
+      this.#givePlace(job);
+      job.hasJoined = true;
+      const due = this.findGroup(job).find((other) =>
+        !other.hasJoined && other.now.state === "delayed" && other.place < job.place
+      );
+      if (due) this.fail("queue-order", `put job ${formatId(job.id)} ahead of the due ${formatId(due.id)}`);
+    }
+  }
+
+  fail(invariant: InvariantName, problem: string): never {
+    throw new Violation(invariant, `entry ${this.#version} ${problem}`);
+  }
+
+  /** The jobs of a job's group, including itself. None if it has no group. */
+  findGroup({ tenant, group }: Job): Job[] {
+    return group === "" ? [] : this.all.filter((job) => job.group === group && job.tenant === tenant);
+  }
+
+  /** Accounts for the jobs that this entry's command was allowed to delete. */
+  allowDeletion(isAllowed: (job: Job) => boolean): void {
+    this.gone = this.gone.filter((job) => !isAllowed(job));
+  }
+
+  /** Checks that a purge has deleted all that it covers, however little of that it has freed. */
+  purge(command: Purge, { count, remaining }: QueueResult): void {
+    const [tenant, group] = [decoder.decode(command.tenant), decoder.decode(command.group)];
+    const isInScope = (job: Job) =>
+      group === "" ? tenant === "" || job.tenant === tenant : job.tenant === tenant && job.group === group;
+    const isCovered = (state: QueueState) => command.state === "any" || command.state === state;
+    const spared = this.all.find((job) => isInScope(job) && isCovered(job.now.state));
+    if (spared) this.fail("queue-contents", `spared job ${formatId(spared.id)} in a purge`);
+    if (count !== this.gone.length) {
+      this.fail("queue-contents", `purged ${this.gone.length} jobs, but reported ${count}`);
+    }
+    // A job's delay or claim can have ended at the start of this entry.
+    const successors = { delayed: ["ready"], claimed: ["ready", "failed"], ready: [], failed: [] } as const;
+    this.allowDeletion((job) =>
+      isInScope(job) && [job.now.state, ...successors[job.now.state]].some(isCovered)
+    );
+    for (const job of this.all) job.mayStartLate = remaining > 0 && (job.mayStartLate || isInScope(job));
+    this.counts.purged += count;
+    if (remaining > 0) this.counts.slicedPurges++;
+  }
+
+  /** For each enqueue of a transaction, the job that it adds, or else the one that it duplicates or changes. */
+  plan(enqueues: ReadonlyMap<number, Mutation>): Enqueue[] {
+    const plan: Enqueue[] = [];
+    for (const [position, { value, ttlMs }] of enqueues) {
+      const { controls, replacement, value: payload } = decodeQueueMessage(value)!;
+      const [tenant = "", group = "", deduplicationId = ""] = [
+        controls?.tenant,
+        controls?.group,
+        controls?.deduplicationId,
+      ].map((name) => decoder.decode(name));
+      const target = replacement?.ids[0];
+      const isOriginal = (job: Job) =>
+        target
+          ? formatId(job.id) === formatId(target)
+          : deduplicationId !== "" && job.deduplicationId === deduplicationId && job.tenant === tenant;
+      const original = plan.find(({ job, kind }) => kind === "add" && isOriginal(job))?.job ??
+        this.all.find(isOriginal);
+      const common = { position, payload: payload.slice(), delayMs: ttlMs };
+      if (original && !(replacement && original.now.claim > 0)) {
+        const kind = target ? "update" : replacement ? "replace" : "duplicate";
+        plan.push({ ...common, kind, job: original });
+      } else if (target === undefined) {
+        const job: Job = {
+          ...NEW_JOB,
+          id: { version: this.#version, position },
+          tenant,
+          group,
+          priority: MAX_PRIORITY - (controls?.rank ?? MAX_PRIORITY),
+          until: controls?.until ?? "finished",
+          deduplicationId,
+        };
+        plan.push({ ...common, kind: "add", job, ...original && { oldHolder: original } });
+      }
+    }
+    return plan;
+  }
+
+  /** Carries out a plan, and checks that the store has done the same. */
+  enqueue(plan: readonly Enqueue[], duplicates: readonly Duplicate[], store: Store): void {
+    const [expected, actual] = [
+      plan.filter(({ kind }) => kind !== "add").map(({ position, job: { id } }) => ({ position, id })),
+      duplicates,
+    ].map((list) => list.map(({ position, id }) => `${position} of ${formatId(id)}`).sort().join(", "));
+    if (actual !== expected) {
+      this.fail("queue-deduplication", `found the duplicates [${actual}]; expected [${expected}]`);
+    }
+    const lastDelaysMs = new Map<Job, number>();
+    for (const { kind, job, payload, delayMs, oldHolder } of plan) {
+      if (kind !== "add") this.counts[kind === "duplicate" ? "duplicates" : "changes"]++;
+      if (kind === "duplicate") continue;
+      Object.assign(job, { payload, changedAt: this.#version });
+      if (oldHolder) oldHolder.deduplicationId = "";
+      if (kind === "add") {
+        job.before = job.now = findMessage(store, job.id) ??
+          this.fail("queue-contents", `did not add job ${formatId(job.id)}`);
+        this.all.push(job);
+      }
+      if (kind === "update") continue;
+      lastDelaysMs.set(job, delayMs);
+      if (delayMs === 0) this.#givePlace(job);
+      else Object.assign(job, { place: Infinity, hasJoined: false, delayedAt: this.#version });
+    }
+    for (const { kind, job } of plan) if (kind !== "duplicate") this.#checkState(job, lastDelaysMs.get(job));
+  }
+
+  /** @param delayMs undefined if the job has only got a new payload */
+  #checkState({ id, before, now }: Job, delayMs: number | undefined): void {
+    const isDue = now.state === "ready" || now.dueMs <= this.#timeMs;
+    if (delayMs === 0 && isDue && now.state === "delayed") this.counts.putBehindDue++;
+    const hasMoved = now.state !== before.state || now.dueMs !== before.dueMs;
+    const isRightState = delayMs === undefined
+      ? !hasMoved || (before.state === "delayed" && now.state === "ready")
+      : delayMs === 0
+      ? isDue
+      : now.state === "delayed" && now.dueMs >= this.#timeMs + delayMs;
+    // A claim that has lapsed at the start of this entry has changed the state and the attempts.
+    if ((isRightState && now.attempts === before.attempts) || before.claim > 0) return;
+    this.fail("queue-contents", `left job ${formatId(id)} with the wrong state, due time or attempts`);
+  }
+
+  #givePlace(job: Job): void {
+    if (job.place === Infinity) job.place = ++this.#lastPlace;
+  }
+}
+
+/** What one enqueue does. */
+export interface Enqueue {
+  readonly kind: "add" | "duplicate" | "update" | "replace";
+  readonly job: Job;
+  readonly position: number;
+  readonly payload: Uint8Array;
+  readonly delayMs: number;
+  /** The claimed job from which a new one takes its deduplication id. */
+  readonly oldHolder?: Job;
+}
+
+const UNSTORED: Stored = {
+  state: "ready",
+  claim: 0,
+  dueMs: Infinity,
+  attempts: 0,
+  lapseCount: 0,
+  isSuspect: false,
+  payload: new Uint8Array(),
+};
+const NEW_JOB = {
+  payload: UNSTORED.payload,
+  changedAt: 0,
+  delayedAt: 0,
+  place: Infinity,
+  hasJoined: false,
+  waitsAsSuspect: false,
+  mayStartLate: false,
+  before: UNSTORED,
+  now: UNSTORED,
+};
+
+export function isChecked({ database, queue }: QueueName): boolean {
+  return database === KEYS.database && compareBytes(queue, KEYS.queue) === 0;
+}
+
+/** Looks up a message of the checked queue. */
+export function findMessage(store: Store, id: MessageId): Stored | undefined {
+  const { number, schema } = STORE_QUERIES.queueMessage;
+  const query = new ByteWriter(64);
+  query.raw(Uint8Array.of(0, number));
+  schema.write(query, { database: KEYS.database, queue: KEYS.queue, id });
+  const [found] = store.machine.query(query.finish());
+  if (found === undefined) return undefined;
+  const { key, value } = KEY_VALUE_PAIR.read(new ByteReader(found));
+  const { section, order } = KEYS.parseLocation(key)!;
+  const reader = new ByteReader(value);
+  const { attempts, lapsedClaims } = DELIVERIES.read(reader);
+  return {
+    state: toQueueState(section),
+    claim: section === "claimed" ? order : 0,
+    dueMs: section === "delayed" ? order : Infinity,
+    attempts,
+    lapseCount: lapsedClaims.length,
+    isSuspect: lapsedClaims.length >= SUSPECT_LAPSES,
+    payload: QUEUE_MESSAGE.read(reader).value,
+  };
+}
+
+export function formatId({ version, position }: MessageId): string {
+  return `${version}/${position}`;
+}
