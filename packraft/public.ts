@@ -122,13 +122,16 @@ export {
   MESSAGE_CONTROLS,
   type MessageControls,
   type SettingChange,
+  type Settings,
   type StoredSettings,
+  type TenantLimits,
 } from "./messages/queue_controls.ts";
 export {
   ACTIVITY_MINUTES,
   type ChangeMessages,
   type ClaimUpdate,
   type ConfigureQueue,
+  type ConfigureTenant,
   type Consume,
   DELIVERIES,
   type Deliveries,
@@ -143,6 +146,7 @@ export {
   type MessageQuery,
   OUTCOME_COUNTS,
   type OutcomeCounts,
+  type Purge,
   type PurgeGroup,
   QUEUE_ACTIVITY,
   QUEUE_DATABASE,
@@ -155,6 +159,11 @@ export {
   type QueueName,
   type QueueReport,
   type QueueResult,
+  type RetryTenant,
+  type TenantGroupQuery,
+  type TenantListing,
+  type TenantName,
+  type TenantQuery,
 } from "./messages/queue_messages.ts";
 export type {
   ClusterFields,
