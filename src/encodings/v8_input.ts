@@ -12,6 +12,8 @@ const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
  * The most characters that one `String.fromCharCode` call decodes, to stay below the engine's argument limit.
  */
 const DECODE_CHUNK_LENGTH = 4_096;
+/** Above this length, a TextDecoder is faster than a loop. It can only be used for ASCII, which is UTF-8 too. */
+const MAX_LOOPED_LENGTH = 64;
 const MAX_VARINT_BYTES = 8;
 
 export class V8Input {
@@ -131,6 +133,10 @@ export class V8Input {
   #characters(count: number, width: 1 | 2, maxBytes: number): string {
     if (!Number.isInteger(count)) throw this.malformed("UTF-16 string with an odd byte length");
     let at = this.#skip(count * width);
+    if (width === 1 && count > MAX_LOOPED_LENGTH) {
+      const bytes = this.#bytes.subarray(at, at + Math.min(count, maxBytes));
+      if (isAscii(bytes)) return utf8.decode(bytes);
+    }
     let text = "";
     for (let left = Math.min(count, Math.floor(maxBytes / width)); left > 0; left -= DECODE_CHUNK_LENGTH) {
       const units = new Array<number>(Math.min(left, DECODE_CHUNK_LENGTH));
@@ -155,4 +161,9 @@ export class V8Input {
     this.#offset += count;
     return start;
   }
+}
+
+function isAscii(bytes: Uint8Array): boolean {
+  for (let at = 0; at < bytes.length; at++) if (bytes[at]! > 0x7f) return false;
+  return true;
 }

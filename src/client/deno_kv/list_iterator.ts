@@ -38,7 +38,8 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
   readonly #batchSize: number;
   readonly #isReverse: boolean;
   #selection: Selection | undefined;
-  #cursor: string | undefined;
+  /** The cursor, or the key to compute it from. Most loops never ask for it. */
+  #position: string | Uint8Array | undefined;
   /**
    * The entries that have been fetched but not yet yielded. They are in reverse order, so the next is last.
    */
@@ -58,7 +59,7 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
     const batchSize = options.batchSize ?? limit ?? DEFAULT_BATCH;
     this.#batchSize = options.batchSize === undefined ? Math.min(batchSize, MAX_DEFAULT_BATCH) : batchSize;
     this.#isReverse = reverse === true;
-    this.#cursor = cursor || undefined;
+    this.#position = cursor || undefined;
   }
 
   /**
@@ -66,8 +67,9 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
    * Empty once the range is exhausted. Throws before the first iteration, unless `list()` was given a cursor.
    */
   get cursor(): string {
-    if (this.#cursor === undefined) throw new Error("Cannot get cursor before first iteration");
-    return this.#cursor;
+    const position = this.#position;
+    if (position === undefined) throw new Error("Cannot get cursor before first iteration");
+    return typeof position === "string" ? position : this.#selection!.cursorAt(position);
   }
 
   /** Returns the next entry, fetching another batch if necessary. */
@@ -76,18 +78,21 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
     if (this.#count >= this.#limit) return { done: true, value: undefined };
     this.#selection ??= new Selection(this.#parts);
     if (this.#batch.length === 0 && !this.#isLastBatch) {
-      const range = this.#selection.after(this.#cursor, this.#isReverse);
+      const range = this.#selection.after(
+        this.#position === undefined ? undefined : this.cursor,
+        this.#isReverse,
+      );
       const entries = await this.#readBatch(range, this.#batchSize, this.#isReverse);
       this.#batch = entries.toReversed();
       this.#isLastBatch = entries.length < this.#batchSize;
     }
     const entry = this.#batch.pop();
     if (entry === undefined) {
-      this.#cursor = "";
+      this.#position = "";
       this.#isLastBatch = true;
       return { done: true, value: undefined };
     }
-    this.#cursor = this.#selection.cursorAt(entry.key);
+    this.#position = entry.key;
     this.#count++;
     return { done: false, value: toListedEntry(entry) };
   }
