@@ -13,6 +13,7 @@ const textDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  * than TextDecoder. Ids and host names are usually short ASCII.
  */
 const SHORT_TEXT_BYTES = 64;
+const EMPTY: Uint8Array = new Uint8Array();
 
 /**
  * A read cursor over borrowed bytes. Returned byte strings are views, not copies. Truncated or invalid input
@@ -126,7 +127,9 @@ export class ByteReader {
 
   /** Returns a view of a length-prefixed byte string. */
   bytes(maxBytes: number): Uint8Array {
-    return this.raw(this.#length(maxBytes, "byte string"));
+    const length = this.#length(maxBytes, "byte string");
+    // Most optional fields are empty, and a view takes about 100 bytes of heap.
+    return length === 0 ? EMPTY : this.raw(length);
   }
 
   /** Validates and skips a length-prefixed byte string. Returns its length. */

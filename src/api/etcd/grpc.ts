@@ -141,7 +141,7 @@ function addField(number: number, schema: DescMessage | undefined, value: unknow
   if (typeof value !== "object") {
     const integer = Number(value);
     const isSafe = integer >= 0 && integer <= Number.MAX_SAFE_INTEGER;
-    return addVarint(number << 3) + (isSafe ? addVarint(integer) : addBytes(encodeInt64(value as bigint)));
+    return addVarint(number << 3) + (isSafe ? addVarint(integer) : addInt64(value as bigint));
   }
   if (value instanceof Encoded || value instanceof Deferred) return addBytes(value);
   if (Array.isArray(value)) return value.reduce((sum, item) => sum + addField(number, schema, item), 0);
@@ -173,10 +173,10 @@ function writeTokens(writer: ByteWriter): void {
   tokenCount = 0;
 }
 
-function encodeInt64(value: number | bigint): Uint8Array {
-  const bytes: number[] = [];
-  for (let rest = BigInt.asUintN(64, BigInt(value)); rest > 0n; rest >>= 7n) {
-    bytes.push(Number(rest & 0x7fn) | (rest > 0x7fn ? 0x80 : 0));
-  }
-  return new Uint8Array(bytes);
+/** Adds a negative or large integer, whose varint has at least eight bytes, as two parts that are numbers. */
+function addInt64(value: number | bigint): number {
+  const unsigned = BigInt.asUintN(64, BigInt(value));
+  const low = Number(unsigned & 0xfffffffn);
+  return addBytes(Uint8Array.of(low | 0x80, low >> 7 | 0x80, low >> 14 | 0x80, low >> 21 | 0x80)) +
+    addVarint(Number(unsigned >> 28n));
 }
