@@ -18,6 +18,11 @@ const CACHE_ENTRY_BYTES = 256;
  * that keep up have received their events by then, so older events would only hold memory.
  */
 const CACHE_LIFETIME_MS = 2_000;
+/**
+ * How many log positions the event cache remembers as requested. It is about as many events as the cache can
+ * hold, and a prime, because positions in the watch buffer advance by the size of a change.
+ */
+const REQUEST_SLOTS = 16_381;
 /** The most changes that a watch reads in one scheduler slice, which is less than a millisecond of work. */
 const SLICE_CHANGES = 128;
 /**
@@ -145,11 +150,28 @@ function toError(response: ClientResponse | undefined): Error {
 export class EventCache<Event extends { readonly length: number }> {
   readonly #events = new Map<number | string, Event>();
   readonly #nowMs: () => number;
+  /** The positions that `isWorthCaching` has seen recently, each in the slot given by its remainder. */
+  #requested: Float64Array | undefined;
   #sizeBytes = 0;
   #clearedMs = -Infinity;
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
+  }
+
+  /**
+   * Records that a watcher needs the change at a log position, and returns whether it should use the cache.
+   * Caching costs more than encoding a small event, which a watcher that replays alone would never get back.
+   * So the cache is only for the first event of a message, and for events that another watcher recently
+   * needed. A wrong result only wastes work, so the positions of different logs need not be told apart.
+   */
+  isWorthCaching(position: number, isFirstInMessage: boolean): boolean {
+    if (isFirstInMessage) return true;
+    const requested = this.#requested ??= new Float64Array(REQUEST_SLOTS);
+    const slot = position % REQUEST_SLOTS;
+    const isRepeated = requested[slot] === position;
+    requested[slot] = position;
+    return isRepeated;
   }
 
   get(id: number | string): Event | undefined {

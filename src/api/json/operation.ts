@@ -64,9 +64,10 @@ export function jsonReply(value: unknown, headers: Reply["headers"] = {}): Reply
 }
 
 export function jsonTextReply(json: string, headers: Reply["headers"] = {}): Reply {
-  return {
-    status: 200,
-    headers: { "content-type": "application/json", ...headers },
-    body: encoder.encode(`${json}\n`),
-  };
+  return jsonBytesReply(encoder.encode(`${json}\n`), headers);
+}
+
+/** @param body JSON that ends with a newline */
+export function jsonBytesReply(body: Reply["body"], headers: Reply["headers"] = {}): Reply {
+  return { status: 200, headers: { "content-type": "application/json", ...headers }, body };
 }
