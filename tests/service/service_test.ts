@@ -145,6 +145,34 @@ Deno.test("an event is encoded once for 100 watches, and their progress request 
   assertEquals([counts, node.watchCount], [{ encoded: 1, barriers: 1 }, 0]);
 });
 
+Deno.test("a replay's events are cached for a second watch, and later watches encode none", async () => {
+  const { store, put } = createNode();
+  for (const key of "abcde") put(key);
+  const cache = new EventCache<string>(() => 0);
+  const encodedCounts = [];
+  for (let watch = 0; watch < 3; watch++) {
+    let encodedCount = 0;
+    const session = new WatchSession(store, {
+      cache,
+      encode: ({ kv }) => (encodedCount++, String.fromCharCode(...kv.key)),
+      measure: () => 1,
+      wake() {},
+      tryCharge: () => true,
+      shouldFlush: () => false,
+    });
+    void session.create({ key: bytes("a"), rangeEnd: bytes("z"), startRevision: 1 });
+    await setImmediate();
+    const events = [];
+    for (let next = session.take(); next; next = session.take()) {
+      if (next !== "paused") events.push(...next.events ?? []);
+    }
+    session.close();
+    assertEquals(events, [..."abcde"]);
+    encodedCounts.push(encodedCount);
+  }
+  assertEquals(encodedCounts, [5, 4, 0]);
+});
+
 Deno.test("a watch starts from the node's own state, unless that may lack its acknowledged writes", async () => {
   const { node, store, put } = createNode();
   const sink = {
