@@ -31,14 +31,24 @@ export function tabulateWidth({ rows }: Pick<PartResult, "rows">): [head: string
   ];
 }
 
-export function summarizeWidth({ rows }: PartResult): string {
+function listRatios({ rows }: PartResult, isSmall: boolean): number[] {
+  return rows.filter(({ detail = false, runs }) => detail === isSmall && runs.etcd).map((row) =>
+    computeRatio(row, "etcd")
+  );
+}
+
+/** The geometric mean of drafty's times divided by etcd's. */
+export function findWidthMean(part: PartResult, isSmall = false): number {
+  const ratios = listRatios(part, isSmall);
+  return Math.exp(ratios.reduce((sum, ratio) => sum + Math.log(ratio), 0) / ratios.length);
+}
+
+export function summarizeWidth(part: PartResult): string {
+  const { rows } = part;
   const describe = (isSmall: boolean) => {
-    const ratios = rows.filter(({ detail = false, runs }) => detail === isSmall && runs.etcd)
-      .map((row) => computeRatio(row, "etcd"));
-    const mean = Math.exp(ratios.reduce((sum, ratio) => sum + Math.log(ratio), 0) / ratios.length);
-    return `${mean.toFixed(2)}, and ${
-      ratios.filter((ratio) => ratio > 2).length
-    } of ${ratios.length} are above 2`;
+    const ratios = listRatios(part, isSmall);
+    const slowCount = ratios.filter((ratio) => ratio > 2).length;
+    return `${findWidthMean(part, isSmall).toFixed(2)}, and ${slowCount} of ${ratios.length} are above 2`;
   };
   const compared = rows.filter(({ detail, runs }) => !detail && runs[FASTEST]);
   const slowCount = compared.filter((row) => computeRatio(row, FASTEST) > 2).length;

@@ -15,7 +15,7 @@ import { type SystemName, SYSTEMS } from "./systems.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const RESULTS_PATH = "bench/results/availability.json";
-const DOCUMENT_PATH = "docs/concepts/performance.md";
+const DOCUMENT_PATH = "bench/results/availability.md";
 const LOG_FOLDER = "build/availability";
 const SYSTEM_NAMES = Object.keys(SYSTEMS) as SystemName[];
 const HELP = `Usage: deno task stress availability [OPTIONS]
