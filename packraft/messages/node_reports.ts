@@ -205,6 +205,10 @@ export const STATUS_NUMBER_IDS = {
   pausedQueues: 7,
   /** The number of groups, in all queues, that a failed message blocks. */
   blockedGroups: 8,
+  /** The numbers of tenants, in all queues, that are paused, at a limit, and full. */
+  pausedTenants: 9,
+  throttledTenants: 10,
+  fullTenants: 11,
 } as const;
 
 /** The values of the status number `question`, by position. */

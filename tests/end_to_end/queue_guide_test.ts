@@ -416,3 +416,19 @@ testOnProcesses("the queue guide's examples of groups, deduplication and limits 
   assertEquals(await Array.fromAsync(orders.list("ready"), ({ group }) => group), ["account-7", undefined]);
   assertEquals((await orders.settings()).rateLimit, { max: 100, windowMs: 1_000 });
 });
+
+testOnProcesses("explain counts and names the tenants that are held back", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const hooks = client.queue("hooks");
+  await hooks.tenant("acme").pause();
+  await hooks.tenant("initech").configure({ maxJobs: 1 });
+  for (const tenant of ["initech", "free"]) await hooks.enqueue(1, { tenant });
+  const { out } = await runWith({}, "explain", ...serverOptions(cluster));
+  assertEquals(
+    out.replaceAll("\n", " ").match(/(1 tenant is|Tenants of).*?\./g)?.join(" "),
+    "1 tenant is paused, 1 tenant is full: drafty queue tenants QUEUE --held shows which. " +
+      "Tenants of queue hooks: initech (full), acme (paused).",
+  );
+});

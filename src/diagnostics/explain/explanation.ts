@@ -102,6 +102,7 @@ function explainLeader(view: ClusterView, leader: NodeReport): string[] {
     ...explainFullQueue(leader),
     ...explainFailedMessages(leader),
     ...explainHeldQueues(leader),
+    ...explainHeldTenants(leader),
     ...explainDisks(view.reports),
     ...explainSlowness(view),
     ...explainWrongClocks(leader),
@@ -178,6 +179,15 @@ function explainHeldQueues(leader: NodeReport): string[] {
       formatCount(blocked, "group of jobs is", "groups of jobs are")
     } blocked by a failed job: drafty queue groups QUEUE --blocked shows which`,
   ].filter((sentence) => typeof sentence === "string");
+}
+
+/** Counts the tenants that are held back. Their names, like a queue's, need a check of the token's scopes. */
+function explainHeldTenants(leader: NodeReport): string[] {
+  const counts = (["paused", "throttled", "full"] as const).flatMap((hold) => {
+    const count = findStatusNumber(leader, STATUS_NUMBER_IDS[`${hold}Tenants`]);
+    return count ? `${formatCount(count, "tenant is", "tenants are")} ${hold}` : [];
+  });
+  return counts.length === 0 ? [] : [`${counts.join(", ")}: drafty queue tenants QUEUE --held shows which`];
 }
 
 function explainDisks(reports: readonly NodeReport[]): string[] {
