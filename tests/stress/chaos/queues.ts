@@ -1,6 +1,7 @@
 /**
  * Enqueues 50,000 messages while nodes and consumers are killed, and checks that each is handled or dead-lettered.
- * Half of them are in groups. None of those may be handled before the previous one of its group.
+ * Half of them are in tenants' groups, and are enqueued without awaiting. None of those may be handled before the
+ * previous one of its group. Meanwhile, `tenant_jobs.ts` checks limits, timeouts and purges in another queue.
  *
  * ```sh
  * deno task stress queues --minutes 1 [--seed S] [--nodes 1|3|5|7] [--no-faults]
@@ -19,6 +20,7 @@ import { type Fault, PROCESS_FAULTS } from "./faults.ts";
 import { Nemesis } from "./nemesis.ts";
 import type { Job } from "./queue_worker.ts";
 import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
+import { TenantJobs } from "./tenant_jobs.ts";
 import { eventually, sleep } from "../../support/waiting.ts";
 
 const DEFAULT_MINUTES = 1;
@@ -30,6 +32,7 @@ const PROGRESS_MS = 10_000;
 const TIMEOUT_MS = 300_000;
 
 const GROUPS = 250;
+const TENANTS = [undefined, "a", "b", "c", "d"];
 
 const isPoison = (id: number) => id % 100 === 0;
 const isGrouped = (id: number) => id % 2 === 1;
@@ -38,6 +41,14 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
   await using cluster = await NodeCluster.start({ nodeCount });
   const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
   await using client = await connect(servers, { timeoutMs: TIMEOUT_MS });
+  await using otherClient = await connect(servers, { timeoutMs: TIMEOUT_MS });
+  // A new cluster accepts tenants once all its members have been reachable, which the faults would delay.
+  await eventually(
+    "the feature level",
+    TIMEOUT_MS,
+    () => client.queue("jobs").tenant("a").resume().then(() => true, () => false),
+  );
+  const tenantJobs = new TenantJobs(client, TIMEOUT_MS);
   const path = `${cluster.directory}/handled`;
   Deno.writeTextFileSync(path, "");
   const consumers = new Set<Deno.ChildProcess>();
@@ -73,7 +84,10 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
     );
   }, PROGRESS_MS);
   try {
-    await produce(client, minutes * 60_000);
+    await Promise.all([
+      produce(client, minutes * 60_000),
+      tenantJobs.run([client, otherClient], minutes * 60_000),
+    ]);
     await eventually("the queue to drain", TIMEOUT_MS, () => isDrained(client));
   } finally {
     clearInterval(progress);
@@ -101,6 +115,7 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
     lost: lost.length,
     duplicates,
     "out of order": overtaking.length,
+    ...tenantJobs.counts,
     ...Object.fromEntries(nemesis.counts),
   });
   const violations = [
@@ -108,6 +123,7 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
       `message ${id} ${dead.has(id) ? "failed although it is healthy" : "was lost"}`
     ),
     ...overtaking.slice(0, 10).map((id) => `message ${id} was handled before the previous one of its group`),
+    ...tenantJobs.violations.slice(0, 10),
     ...cluster.unexpectedExits,
   ];
   if (failed !== dead.size) violations.push(`${dead.size} messages were dead-lettered, but ${failed} kept`);
@@ -138,20 +154,25 @@ async function isDrained(client: Client): Promise<boolean> {
 
 async function produce(client: Client, durationMs: number): Promise<void> {
   const startMs = performance.now();
+  const writes: Promise<unknown>[] = [];
   for (let first = 0; first < MESSAGES; first += BATCH_SIZE) {
     await sleep(Math.max(0, startMs + durationMs * first / MESSAGES - performance.now()));
     const batch = client.atomic();
     for (let id = first; id < first + BATCH_SIZE; id++) {
-      batch.enqueue("jobs", { id, isPoison: isPoison(id), failures: Number(id % 11 === 0) } satisfies Job, {
-        group: isGrouped(id) ? `tenant-${id % (2 * GROUPS)}` : undefined,
-        priority: id % 3,
-        delayMs: id % 7 === 0 && !isGrouped(id) ? 500 : 0,
-        backoffScheduleMs: [10, 100],
-        keysIfUndelivered: [`dead/${id}`],
-      });
+      const job: Job = { id, isPoison: isPoison(id), failures: Number(id % 11 === 0) };
+      const options = { priority: id % 3, backoffScheduleMs: [10, 100], keysIfUndelivered: [`dead/${id}`] };
+      if (isGrouped(id)) writes.push(client.queue("jobs").enqueue(job, { ...options, ...chooseGroup(id) }));
+      else batch.enqueue("jobs", job, { ...options, delayMs: id % 7 === 0 ? 500 : 0 });
     }
-    await batch.commit();
+    writes.push(batch.commit());
   }
+  await Promise.all(writes);
+}
+
+/** All tenants use the same names for their groups. */
+function chooseGroup(id: number): { tenant: string | undefined; group: string } {
+  const number = Math.floor(id / 2) % GROUPS;
+  return { tenant: TENANTS[number % TENANTS.length], group: `${Math.floor(number / TENANTS.length)}` };
 }
 
 if (import.meta.main) {

@@ -16,6 +16,7 @@ import { storeHeldJobs, storeJobsDueSoon, verifyHeldJobs, verifyJobsDueSoon } fr
 import {
   assertAvailable,
   assertOldClientsObeyGroups,
+  assertOldClientsObeyTenants,
   assertQueriesRefused,
   assertRefused,
 } from "./new_features.ts";
@@ -115,7 +116,9 @@ async function upgradeCluster(
         await crossLevel(nodes, old, current, client);
         await verifyHeldJobs(oldClient);
         await assertAvailable(client);
-        await assertOldClientsObeyGroups(client, oldClient, (...args) => nodes.run(old, ...args));
+        for (const check of [assertOldClientsObeyGroups, assertOldClientsObeyTenants]) {
+          await check(client, oldClient, (...args) => nodes.run(old, ...args));
+        }
       },
     );
     await step(`${old.version} refuses the directory of node 3`, () => nodes.assertRefuses(3, old, current));
