@@ -428,7 +428,7 @@ testOnProcesses("explain counts and names the tenants that are held back", async
   const { out } = await runWith({}, "explain", ...serverOptions(cluster));
   assertEquals(
     out.replaceAll("\n", " ").match(/(1 tenant is|Tenants of).*?\./g)?.join(" "),
-    "1 tenant is paused, 1 tenant is full: drafty queue tenants QUEUE --held shows which. " +
+    "1 tenant is paused, 1 tenant is full: drafty queue tenants QUEUE shows which. " +
       "Tenants of queue hooks: initech (full), acme (paused).",
   );
 });

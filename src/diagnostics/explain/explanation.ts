@@ -187,7 +187,7 @@ function explainHeldTenants(leader: NodeReport): string[] {
     const count = findStatusNumber(leader, STATUS_NUMBER_IDS[`${hold}Tenants`]);
     return count ? `${formatCount(count, "tenant is", "tenants are")} ${hold}` : [];
   });
-  return counts.length === 0 ? [] : [`${counts.join(", ")}: drafty queue tenants QUEUE --held shows which`];
+  return counts.length === 0 ? [] : [`${counts.join(", ")}: drafty queue tenants QUEUE shows which`];
 }
 
 function explainDisks(reports: readonly NodeReport[]): string[] {
