@@ -74,6 +74,8 @@ export interface SubmitOptions extends CallOptions {
    * later ones. For a write that follows a read, and so has no place in that order.
    */
   readonly unordered?: boolean | undefined;
+  /** Lets the write pass `holdWrites()`. For the writes of the call that holds the others back. */
+  readonly passesHold?: boolean;
   /**
    * A 16-byte client id for a session of which this is the only write. Any client with the same identity can
    * then retry the write with this id. Retries are deduplicated until the cluster evicts the session.
@@ -131,6 +133,14 @@ export abstract class StoreCalls {
     fields: StoreQueries[Name],
     options?: StreamedReadOptions,
   ): AsyncGenerator<QueryResult, void>;
+
+  /**
+   * Holds back the caller's later writes until the returned function is called. Only a client's writes have
+   * an order, so this base method does nothing.
+   */
+  holdWrites(): () => void {
+    return () => {};
+  }
 
   /**
    * Commits a transaction exactly once. This base method does not implement the `fence` option: only a client

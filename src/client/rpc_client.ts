@@ -66,6 +66,7 @@ const SUBMIT_OPTIONS: OptionSchema = {
   ...MACHINE_OPTIONS,
   urgent: "boolean",
   unordered: "boolean",
+  passesHold: "boolean",
   requestId: "any",
 };
 const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean", onAge: "function" };
@@ -178,7 +179,9 @@ export class RpcClient {
   /**
    * Submits a state machine command. Resolves to its result and log index once it is applied.
    *
-   * Writes take effect in call order, except those that are `unordered` or `urgent`, or have a `requestId`.
+   * Writes to the key-value store take effect in call order once every node runs 0.3.0 or later, except
+   * those that are `unordered` or `urgent`, or have a `requestId`. A custom state machine's commands are
+   * unordered.
    *
    * At most 1,024 writes or 4 to 16 MiB are in flight; the rest are queued. `urgent` skips the queue, for
    * keepalives. It makes sequence numbers depend on timing, so avoid it in a program that may be rerun with
@@ -194,6 +197,7 @@ export class RpcClient {
     options?: StateMachineCallOptions & {
       readonly urgent?: boolean;
       readonly unordered?: boolean | undefined;
+      readonly passesHold?: boolean;
       readonly requestId?: Uint8Array | undefined;
     },
   ): Promise<{ result: Uint8Array; index: number; messages?: readonly Uint8Array[] }> {
@@ -201,7 +205,7 @@ export class RpcClient {
       validateOptions(options, SUBMIT_OPTIONS);
       const write = new Write(
         options?.requestId === undefined ? this.#writer : this.#writer.withClientId(options.requestId),
-        submitTo(checkedMachine(options?.machine), options?.urgent, options?.unordered),
+        submitTo(checkedMachine(options?.machine), options),
         this.#caller.limits(options),
         resolve,
         reject,
@@ -293,9 +297,9 @@ export class RpcClient {
   }
 
   /**
-   * Holds back this client's subsequent writes, except urgent ones, until the returned function is called.
-   * Their timeouts keep running. A watch uses this to determine its start version before those writes take
-   * effect.
+   * Holds back this client's subsequent writes, except those that are `urgent` or have `passesHold`, until
+   * the returned function is called. Their timeouts keep running. A watch uses this to determine its start
+   * version before those writes take effect.
    */
   holdWrites(): () => void {
     return this.#writer.barriers.add();

@@ -11,7 +11,13 @@ export {
   isValidPut,
   tryReadFields,
 } from "./command.ts";
-export { findCommandType, formatStoreCommand, parseCommand, requiredCommandRole } from "./command_table.ts";
+export {
+  findCommandType,
+  formatStoreCommand,
+  parseCommand,
+  requiredCommandLevel,
+  requiredCommandRole,
+} from "./command_table.ts";
 export { findDatabase, type KeyAccess } from "./key_access.ts";
 export { findQueryType } from "./query_table.ts";
 export type { History } from "./history/history.ts";

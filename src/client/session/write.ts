@@ -24,6 +24,7 @@ import {
   type QueueClock,
   SessionLostError,
   type SessionWrite,
+  type SubmitOptions,
   type SubmitResult,
   WriteQueue,
   type WriteSession,
@@ -43,6 +44,8 @@ export interface WriteKind<Result> {
   readonly urgent?: boolean;
   /** Whether writes of this kind are exempt from the order of the client's calls. */
   readonly unordered?: boolean;
+  /** Whether writes of this kind are exempt from the write barriers. */
+  readonly passesHold?: boolean;
   createRequest(
     session: WriteSession,
     subject: Uint8Array,
@@ -79,12 +82,12 @@ export const DELETE: WriteKind<{ found: boolean; index: number }> = {
 
 export function submitTo(
   machine: MachineField,
-  urgent = false,
-  unordered = false,
+  { urgent = false, unordered = false, passesHold = false }: SubmitOptions = {},
 ): WriteKind<SubmitResult> {
   return {
     urgent,
     unordered: unordered || urgent,
+    passesHold: passesHold || urgent,
     createRequest: ({ clientId, sequence, acknowledgedUpTo }, command) => ({
       type: "SubmitRequest",
       clientId,
@@ -179,21 +182,29 @@ export class Writer {
   }
 
   /**
-   * Holds back a write, and calls `send` once the current write barriers are released, that is, once the
-   * client's new watches have started. The write's timeout keeps running.
+   * Holds back a write, and calls `send` once the current write barriers are released. The write's timeout
+   * runs as in the session's queue.
    */
   defer(write: SessionWrite, send: () => void): void {
     const cancelSend = this.barriers.defer(() => {
       cancelTimer();
       send();
     });
-    const cancelTimer = this.#platform.after(Math.max(0, write.deadlineMs - this.#platform.now()), () => {
+    const startTimer = () => this.#platform.after(Math.max(0, deadlineMs - this.#platform.now()), onTimer);
+    const onTimer = (): void => {
+      if (write.deadlineMs > deadlineMs) {
+        deadlineMs = write.deadlineMs;
+        cancelTimer = startTimer();
+        return;
+      }
       // The write has timed out. With a fixed client id, still let `send` run later, so that the write uses
       // up a sequence number. The cluster deduplicates by client id and sequence number, so a rerun of the
       // program must give each write the same number as this run.
       if (!this.hasFixedId) cancelSend();
       write.expire();
-    });
+    };
+    let { deadlineMs } = write;
+    let cancelTimer = startTimer();
   }
 
   /** The deadline of a write that has not been sent. */
@@ -325,10 +336,10 @@ export class Write<Result> implements OrderedWrite, CallHandler {
     this.#subject = subject;
     this.#value = value;
     this.sizeBytes = subject.length + value.length;
-    // While a new watch is reading its start version, a barrier holds back writes, so that the watch cannot
-    // miss them. Urgent writes, such as lease renewals, are exempt. Held writes are not enqueued yet, or they
-    // could fill the session's window of in-flight writes and block the urgent ones.
-    if (this.#writer.barriers.isBlocking && !this.urgent) this.#writer.defer(this, () => this.#enqueue());
+    // Held writes are not enqueued yet, or they could fill the session's window of in-flight writes and block
+    // those that are exempt, such as lease renewals.
+    const isHeld = this.#writer.barriers.isBlocking && !this.#kind.passesHold;
+    if (isHeld) this.#writer.defer(this, () => this.#enqueue());
     else this.#enqueue();
   }
 
@@ -410,7 +421,8 @@ interface Barrier {
 /**
  * Orders a client's writes after the reads that determine where its new watches start. Sending the read first
  * is not enough: a linearizable read may include a concurrent write, and the watch would then skip that
- * write.
+ * write. A call that may have to replace its write with another, such as a purge, also keeps its place with
+ * a barrier.
  *
  * A write waits only for the barriers that precede it, so a steady stream of new watches cannot starve it.
  */

@@ -12,7 +12,7 @@ import { FakeCluster } from "../fake_cluster.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const ORDERED = submitTo({});
-const UNORDERED = submitTo({}, false, true);
+const UNORDERED = submitTo({}, { unordered: true });
 const BUSY = errorResponse("busy", { retryAfterMs: 20 });
 
 /** What the leader does with a request instead of committing it. `delayed` is committed by `deliver()`. */
@@ -177,7 +177,7 @@ Deno.test("unordered and urgent writes do not wait for an ordered one", () => {
   fixture.fault = ([number]) => number === 1 ? BUSY : undefined;
   fixture.write(1);
   fixture.write(2, UNORDERED);
-  fixture.write(3, submitTo({}, true));
+  fixture.write(3, submitTo({}, { urgent: true }));
   fixture.cluster.pass(2);
   assertEquals(fixture.applied, [0, 2, 3]);
 });
