@@ -67,8 +67,9 @@ function miscountDeletions(machine: KeyValueMachine, offset: number): void {
   machine.apply = (command, context) => {
     History.prototype.beforeWrite = function (kind, ...rest) {
       const { revision } = this;
-      beforeWrite.call(this, kind, ...rest);
+      const revisions = beforeWrite.call(this, kind, ...rest);
       if (kind !== SET && this.revision > revision) this.revision += offset;
+      return revisions;
     };
     try {
       return apply(command, context);

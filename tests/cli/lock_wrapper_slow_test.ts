@@ -190,6 +190,23 @@ if (clusterFolder === undefined) {
       }
     });
 
+    await t.step("sends SIGTERM to a daemon too if the lock is lost", async () => {
+      const daemon = `trap "echo terminated; exit" TERM; echo $$; echo ready; ${SLEEP} & wait`;
+      const script = `(setsid /bin/sh -c '${daemon}' &); trap "" TERM; ${SLEEP}`;
+      await using wrapper = startWrapper(folder, script, {}, ["lock", "--ttl", "9s"]);
+      await wrapper.printed("ready");
+      const run = (...words: string[]) => {
+        const { program, args } = programCommand(words);
+        return new Deno.Command(program, { args, cwd: folder }).output();
+      };
+      const leases: { id: number; ttl_ms: number }[] = await new Response(
+        (await run("lease", "list", "--json")).stdout,
+      ).json();
+      await run("lease", "revoke", `${leases.find(({ ttl_ms }) => ttl_ms === 9_000)!.id}`, "--yes");
+      await wrapper.printed("terminated");
+      await wrapper.allExited();
+    });
+
     await t.step("ends a daemon that an orphan starts as it is terminated", async () => {
       const orphan =
         `(trap "setsid sh -c '${SLEEP} & echo \\$!'; exit" TERM; ${SLEEP} & sleep 0.2; kill -9 $$; wait)`;
