@@ -197,7 +197,7 @@ if (clusterFolder === undefined) {
       await wrapper.printed("ready");
       const run = (...words: string[]) => {
         const { program, args } = programCommand(words);
-        return new Deno.Command(program, { args, cwd: folder }).output();
+        return new Deno.Command(program, { args: [...args], cwd: folder }).output();
       };
       const leases: { id: number; ttl_ms: number }[] = await new Response(
         (await run("lease", "list", "--json")).stdout,
