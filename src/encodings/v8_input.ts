@@ -12,7 +12,7 @@ const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
  * The most characters that one `String.fromCharCode` call decodes, to stay below the engine's argument limit.
  */
 const DECODE_CHUNK_LENGTH = 4_096;
-/** Above this length, a TextDecoder is faster than a loop. It can only be used for ASCII, which is UTF-8 too. */
+/** Above this length, a TextDecoder is faster than a loop. It only serves for ASCII, which is UTF-8. */
 const MAX_LOOPED_LENGTH = 64;
 const MAX_VARINT_BYTES = 8;
 
