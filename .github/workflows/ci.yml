@@ -20,7 +20,7 @@ jobs:
           fetch-depth: 0 # The upgrade test builds the last release.
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       # The script installs its validators with micromamba.
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -43,7 +43,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: npx --yes deno@2.9.6 task build
       - run: npx --yes deno@2.9.6 task demo
       - run: npx --yes deno@2.9.6 test

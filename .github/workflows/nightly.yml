@@ -27,7 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: npm install --global deno@2.9.6
       - run: .ci/explore ${{ matrix.target }} "$SEED"
         env:
@@ -42,7 +42,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y spin
       - run: npx --yes deno@2.9.6 task spec
 
@@ -60,7 +60,7 @@ jobs:
           fetch-depth: 0 # The upgrade run builds the earlier releases.
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: npm install --global deno@2.9.6
       - run: sudo apt-get update && sudo apt-get install -y strace
       # Root lets strace attach to the nodes.
@@ -76,7 +76,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - run: npm install --global deno@latest
       - run: deno task build
       - run: deno task test

@@ -13,7 +13,7 @@ import { DraftyCluster } from "./drafty_cluster.ts";
 import { run, type Settings } from "./measurement.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const PACKAGES = ["bullmq@6.9.0", "groupmq@1.1.0", "ioredis@6.2.0"];
+const PACKAGES = ["bullmq@6.9.14", "groupmq@1.1.0", "ioredis@6.2.0"];
 /** The numbers of jobs are for this `--keys`, and scale with it. */
 const FULL_SCALE_KEYS = 100_000;
 

@@ -1,5 +1,5 @@
 /**
- * Hexadecimal text, for the code that also runs on Node 20, which lacks `bytes.toHex()` and
+ * Hexadecimal text, for the code that also runs on Deno 2.1, which lacks `bytes.toHex()` and
  * `Uint8Array.fromHex()`.
  *
  * @module

@@ -1,6 +1,6 @@
 /**
  * Multiplexes any number of calls onto one listener per `AbortSignal`. Runtimes scan their listener list on
- * every add and remove, so a listener per call would take quadratic time, and Node 20 warns above ten.
+ * every add and remove, so a listener per call would take quadratic time.
  *
  * @module
  */
@@ -31,9 +31,8 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 
 /**
  * Returns a signal that is aborted when any of `sources` is, and a `detach` function that stops listening to
- * the sources. `AbortSignal.any` would not do: on Node 20, a long-lived source retains memory for every
- * signal that was derived from it, and Deno before 2.8 can garbage-collect a derived signal that is still in
- * use.
+ * the sources. `AbortSignal.any` would not do: Deno before 2.8 can garbage-collect a derived signal that is
+ * still in use.
  */
 export function combineSignals(
   sources: readonly (AbortSignal | undefined)[],

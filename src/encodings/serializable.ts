@@ -204,11 +204,11 @@ function isBuffer(object: object): boolean {
 }
 
 /**
- * Whether an object is a result of `JSON.rawJSON`, which Node 20 lacks. `JSON.rawJSON("1")` looks like a
+ * Whether an object is a result of `JSON.rawJSON`. `JSON.rawJSON("1")` looks like a
  * plain object, but a copy would be written as `{"rawJSON":"1"}`.
  */
 function isRawJson(object: object): boolean {
-  return (JSON as { isRawJSON?(value: unknown): boolean }).isRawJSON?.(object) ?? false;
+  return (JSON as JSON & { isRawJSON(value: unknown): boolean }).isRawJSON(object);
 }
 
 function isPlain(object: object): boolean {

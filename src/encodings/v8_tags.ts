@@ -7,7 +7,7 @@
 export const OLDEST_VERSION = 13;
 export const NEWEST_VERSION = 16;
 /**
- * The version of V8's format that drafty writes. Node 20 cannot read version 16, which differs only for sizes
+ * The version of V8's format that drafty writes. Node 26 cannot read version 16, which differs only for sizes
  * above 4 GiB.
  */
 export const WRITTEN_VERSION = 15;

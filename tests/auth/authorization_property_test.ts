@@ -436,7 +436,7 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
 
 for (const [name, build] of [...Object.entries(WRITES), ...Object.entries(READS)]) {
   const isRead = Object.values(READS).includes(build);
-  Deno.test(`the ${isRead ? "read" : "write"} ${name} is authorized exactly if the role suffices and every field is in scope`, () => {
+  Deno.test(`the ${isRead ? "read" : "write"} ${name} is authorized exactly if the role suffices and every field is in scope`, async () => {
     const property = fc.property(fc.gen(), fc.shuffledSubarray(SCOPES, { maxLength: 3 }), (draw, scopes) => {
       const fields = new Fields(draw, scopes);
       const request = build(fields);
@@ -453,6 +453,6 @@ for (const [name, build] of [...Object.entries(WRITES), ...Object.entries(READS)
         );
       }
     });
-    fc.assert(property, { numRuns: name === "atomic" ? 2_000 : 400 });
+    await fc.assert(property, { numRuns: name === "atomic" ? 2_000 : 400 });
   });
 }

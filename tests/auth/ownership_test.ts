@@ -60,9 +60,9 @@ class LeaseModel {
   }
 }
 
-Deno.test("only the owner attaches keys to a lease, and only the owner or an admin renews or revokes it", () => {
+Deno.test("only the owner attaches keys to a lease, and only the owner or an admin renews or revokes it", async () => {
   const batches = fc.array(fc.tuple(fc.array(LEASE_STEP, { minLength: 1 }), fc.boolean()));
-  fc.assert(fc.property(batches, (batches) => {
+  await fc.assert(fc.property(batches, (batches) => {
     const store = new Store();
     const model = new LeaseModel();
     for (const [steps, restores] of batches) {
@@ -114,8 +114,8 @@ function apply(
   );
 }
 
-Deno.test("a write is deduplicated only against writes of the same identity", () => {
-  fc.assert(fc.property(fc.array(WRITE, { maxLength: 60 }), (writes) => {
+Deno.test("a write is deduplicated only against writes of the same identity", async () => {
+  await fc.assert(fc.property(fc.array(WRITE, { maxLength: 60 }), (writes) => {
     const sessions = new Sessions();
     const ids = writes.map(({ principal, client, sequence }) => `${principal?.name}/${client}/${sequence}`);
     const results = writes.map((write, index) => apply(sessions, write, index));
@@ -129,8 +129,8 @@ Deno.test("a write is deduplicated only against writes of the same identity", ()
 for (const limits of [{ maxClients: 6 }, { maxBytes: 6 * 428 }]) {
   const [limit] = Object.keys(limits);
 
-  Deno.test(`at ${limit}, a write leaves other identities' sessions unchanged, and the total stays bounded`, () => {
-    fc.assert(
+  Deno.test(`at ${limit}, a write leaves other identities' sessions unchanged, and the total stays bounded`, async () => {
+    await fc.assert(
       fc.property(fc.array(WRITE, { minLength: 20, maxLength: 60 }), (writes) => {
         const sessions = new Sessions(limits);
         const restored = new Sessions(limits);

@@ -31,9 +31,9 @@ const EDIT = fc.record({
 
 slowTest(
   "a token file change takes effect immediately and invalidates exactly the changed identities",
-  () => {
+  async () => {
     const initial = fc.tuple(fc.record(FIELDS), fc.record(FIELDS));
-    fc.assert(
+    await fc.assert(
       fc.property(initial, fc.array(EDIT, { minLength: 10, maxLength: 30 }), (first, edits) => {
         const policy = new AccessPolicy({ grants: [], sha256 });
         const http = new HttpAuthenticator(policy);

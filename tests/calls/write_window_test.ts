@@ -84,7 +84,7 @@ Deno.test("WriteWindow starts queued writes in FIFO order, even with reentrant a
   assertEquals(order, ["first 1025", "second 1026", "third 1027"]);
 });
 
-Deno.test("WriteWindow stays within the server's deduplication window, so a retry is never stale", () => {
+Deno.test("WriteWindow stays within the server's deduplication window, so a retry is never stale", async () => {
   /** Each step starts a write, applies an in-flight write (possibly again), or finishes one. */
   const step = fc.record({
     action: fc.constantFrom("begin", "begin", "begin", "apply", "apply", "end"),
@@ -92,7 +92,7 @@ Deno.test("WriteWindow stays within the server's deduplication window, so a retr
     isAcknowledged: fc.boolean(),
   });
   const limits = { maxClients: 4, maxResultsPerClient: MAX_SPAN };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400, size: "max" }), (steps) => {
       const window = new WriteWindow(CLIENT_ID, new FakeTime(), MAX_SPAN);
       const sessions = new Sessions(limits);

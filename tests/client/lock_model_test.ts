@@ -85,7 +85,7 @@ slowTest("the lock behaves like a FIFO queue when contenders time out, abort, cl
     { maxLength: 20 },
   );
   await fc.assert(
-    fc.asyncProperty(steps, async (steps) => {
+    fc.property(steps, async (steps) => {
       const store = new VirtualStore();
       const model = new QueueModel();
       const contenders: Contender[] = [];
@@ -134,7 +134,7 @@ slowTest(
       { maxLength: 20 },
     );
     await fc.assert(
-      fc.asyncProperty(steps, async (steps) => {
+      fc.property(steps, async (steps) => {
         const store = new VirtualStore();
         const contenders = Array.from({ length: 3 }, () => new Contender(store));
         const checkSafety = createSafetyCheck(contenders);

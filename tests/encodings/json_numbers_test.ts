@@ -3,8 +3,8 @@ import { assertEquals } from "@std/assert";
 import { describeChangedNumber } from "../../src/encodings/mod.ts";
 import fc from "../support/fast_check.ts";
 
-Deno.test("whatever JavaScript prints is accepted again", () => {
-  fc.assert(fc.property(fc.jsonValue(), fc.bigInt(-(2n ** 75n), 2n ** 75n), (value, integer) => {
+Deno.test("whatever JavaScript prints is accepted again", async () => {
+  await fc.assert(fc.property(fc.jsonValue(), fc.bigInt(-(2n ** 75n), 2n ** 75n), (value, integer) => {
     assertEquals(describeChangedNumber(JSON.stringify([value, Number(integer), `"${integer}`])), undefined);
   }));
 });

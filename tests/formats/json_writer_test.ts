@@ -23,9 +23,9 @@ Deno.test("integers are exact up to the largest safe one", () => {
   }
 });
 
-Deno.test("text stays whole wherever the buffer has to grow", () => {
+Deno.test("text stays whole wherever the buffer has to grow", async () => {
   const piece = fc.tuple(fc.constantFrom("x", "я", "漢", "🦕", "x🦕"), fc.nat(700));
-  fc.assert(fc.property(fc.array(piece), (pieces) => {
+  await fc.assert(fc.property(fc.array(piece), (pieces) => {
     const texts = pieces.map(([text, count]) => text.repeat(count));
     assertEquals(toText(texts.reduce((writer, text) => writer.text(text), new JsonWriter())), texts.join(""));
   }));

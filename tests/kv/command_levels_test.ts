@@ -56,9 +56,9 @@ Deno.test("encodings reserved for later versions are unknown", () => {
   for (const [what, command] of Object.entries(unknown)) assertEquals(requiredLevel(command), Infinity, what);
 });
 
-Deno.test("requiredLevel() recognizes exactly the commands that apply() understands", () => {
+Deno.test("requiredLevel() recognizes exactly the commands that apply() understands", async () => {
   const change = fc.record({ at: fc.nat(30), byte: fc.oneof(fc.nat(8), fc.nat(255)) });
-  fc.assert(fc.property(fc.constantFrom(...KNOWN), change, (known, { at, byte }) => {
+  await fc.assert(fc.property(fc.constantFrom(...KNOWN), change, (known, { at, byte }) => {
     const command = known.with(at % known.length, byte);
     const level = requiredLevel(command);
     assertEquals(isUnderstood(command) ? level <= FEATURE_LEVELS.length : level === Infinity, true);

@@ -32,15 +32,15 @@ function isCommand(data: Uint8Array): boolean {
   }
 }
 
-Deno.test("decodeCommand() reads what encodeCommand() wrote", () => {
-  fc.assert(fc.property(COMMANDS, (command) => {
+Deno.test("decodeCommand() reads what encodeCommand() wrote", async () => {
+  await fc.assert(fc.property(COMMANDS, (command) => {
     assertEquals(decodeCommand(encodeCommand(command)), command);
   }));
 });
 
-Deno.test("the store applies exactly the commands that decodeCommand() accepts", () => {
+Deno.test("the store applies exactly the commands that decodeCommand() accepts", async () => {
   const change = fc.record({ at: fc.nat(700), byte: fc.nat(255), cut: fc.option(fc.nat(700)) });
-  fc.assert(fc.property(COMMANDS, change, (command, { at, byte, cut }) => {
+  await fc.assert(fc.property(COMMANDS, change, (command, { at, byte, cut }) => {
     const data = encodeCommand(command);
     const changed = data.slice(0, cut ?? data.length);
     changed[16 + at % 40] = byte;

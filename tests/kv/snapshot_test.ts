@@ -62,8 +62,8 @@ const COMMAND = fc.record({
   after: after && after % sequence,
 }));
 
-Deno.test("a restored store equals the original at snapshot time and then evolves identically", () => {
-  fc.assert(fc.property(
+Deno.test("a restored store equals the original at snapshot time and then evolves identically", async () => {
+  await fc.assert(fc.property(
     fc.array(COMMAND, { maxLength: 40 }),
     fc.array(COMMAND, { maxLength: 40 }),
     fc.array(COMMAND, { maxLength: 40 }),

@@ -149,9 +149,9 @@ Deno.test("digest is equal for equal histories and differs when a value, or the 
   assertNotEquals(createStore(put(1, 2, "b", "y"), put(1, 1, "a", "x")).digest, a.digest);
 });
 
-Deno.test("the store equals a plain map under random writes", () => {
+Deno.test("the store equals a plain map under random writes", async () => {
   const write = fc.record({ key: fc.constantFrom("a", "b", "c", "d"), value: fc.option(fc.string()) });
-  fc.assert(fc.property(fc.array(write, { maxLength: 60 }), (writes) => {
+  await fc.assert(fc.property(fc.array(write, { maxLength: 60 }), (writes) => {
     const model = new Map<string, string>();
     const store = new Store();
     writes.forEach(({ key, value }, i) => {

@@ -119,7 +119,7 @@ Deno.test("intermediate states within a transaction produce no events", () => {
   ]);
 });
 
-Deno.test("a watch resumed on another node has no gaps or duplicates", () => {
+Deno.test("a watch resumed on another node has no gaps or duplicates", async () => {
   const step = fc.record({
     key: fc.constantFrom("a", "b", "bb", "c"),
     isDeleted: fc.boolean(),
@@ -127,7 +127,7 @@ Deno.test("a watch resumed on another node has no gaps or duplicates", () => {
     moves: fc.nat(5).map((number) => number === 0),
   });
   const from = fc.constantFrom("", "b");
-  fc.assert(fc.property(fc.array(step, { maxLength: 40 }), from, (steps, from) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 40 }), from, (steps, from) => {
     const nodes = [new KeyValueMachine(), new KeyValueMachine(7)];
     const watch = { ranges: [{ from: bytes(from), before: bytes("c") }] };
     const first = nodes.map((machine) => new Watcher(machine, watch));
@@ -254,10 +254,10 @@ for (const [among, every] of [["none", 40], ["few", 1]] as const) {
   });
 }
 
-Deno.test("a watch on several keys and ranges matches exactly those, in its own database", () => {
+Deno.test("a watch on several keys and ranges matches exactly those, in its own database", async () => {
   const bound = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
   const keys = fc.uniqueArray(bound.filter((key) => key !== ""), { minLength: 1 });
-  fc.assert(fc.property(keys, fc.array(fc.tuple(bound, bound)), keys, (single, bounds, written) => {
+  await fc.assert(fc.property(keys, fc.array(fc.tuple(bound, bound)), keys, (single, bounds, written) => {
     const machine = new KeyValueMachine();
     for (const [at, database] of ["d", "", "dd"].entries()) {
       apply(machine, 2 + at, atomic(written.map((key) => set(key)), { database }));
@@ -343,7 +343,7 @@ Deno.test("closing a watch on empty ranges unregisters it, also after others in 
   assertEquals([first?.calls, second?.calls, open?.calls], [0, 0, 1]);
 });
 
-Deno.test("watchers of the same keys each get every event once, however they open, read and close", () => {
+Deno.test("watchers of the same keys each get every event once, however they open, read and close", async () => {
   const kinds: readonly (readonly [keys: string, watch: Partial<Watch>])[] = [
     ["a", { keys: [bytes("a"), bytes("a")] }],
     ["ab", { ranges: [{ from: bytes("a"), before: bytes("c") }] }],
@@ -355,7 +355,7 @@ Deno.test("watchers of the same keys each get every event once, however they ope
     fc.nat(3),
     fc.constantFrom(...kinds),
   );
-  fc.assert(fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
     const machine = new KeyValueMachine();
     const all: { keys: string; watcher: Watcher; pending: string[] }[] = [];
     const read = ({ watcher, pending }: typeof all[number]) => {

@@ -24,8 +24,8 @@ function entry(index: number, data = new Uint8Array(3)): Entry {
   return { index, term: 1, kind: "command", data };
 }
 
-Deno.test("appendPacket() appends the same frames as encodePacket()", () => {
-  fc.assert(fc.property(fc.array(ANY_PACKET, { maxLength: 6 }), fc.nat(40), (packets, lead) => {
+Deno.test("appendPacket() appends the same frames as encodePacket()", async () => {
+  await fc.assert(fc.property(fc.array(ANY_PACKET, { maxLength: 6 }), fc.nat(40), (packets, lead) => {
     const writer = new ByteWriter(16);
     writer.zeros(lead);
     for (const packet of packets) appendPacket(writer, packet);
@@ -134,17 +134,19 @@ Deno.test("ByteWriter.recycle() rejects a buffer in use and discards an oversize
   assert(writer.take().buffer !== large.buffer);
 });
 
-Deno.test("ByteWriter preserves its contents as it grows, with or without recycled buffers", () => {
+Deno.test("ByteWriter preserves its contents as it grows, with or without recycled buffers", async () => {
   const part = fc.uint8Array({ maxLength: 120 });
-  fc.assert(fc.property(fc.array(fc.array(part), { maxLength: 8 }), fc.nat(64), (rounds, initialBytes) => {
-    const writer = new ByteWriter(initialBytes);
-    for (const parts of rounds) {
-      for (const bytes of parts) writer.raw(bytes);
-      const taken = writer.take();
-      assertEquals(taken.slice(), concat(parts));
-      if (taken.length % 3 > 0) writer.recycle(taken);
-    }
-  }));
+  await fc.assert(
+    fc.property(fc.array(fc.array(part), { maxLength: 8 }), fc.nat(64), (rounds, initialBytes) => {
+      const writer = new ByteWriter(initialBytes);
+      for (const parts of rounds) {
+        for (const bytes of parts) writer.raw(bytes);
+        const taken = writer.take();
+        assertEquals(taken.slice(), concat(parts));
+        if (taken.length % 3 > 0) writer.recycle(taken);
+      }
+    }),
+  );
 });
 
 Deno.test("ByteWriter.zeros() overwrites truncated bytes, and crc32() matches the contents", () => {

@@ -15,8 +15,8 @@ import { framed } from "./framed.ts";
 import { slowTest } from "../support/slow.ts";
 
 for (const { type, packets } of KINDS_OF_PACKET) {
-  Deno.test(`any ${type} round-trips`, () => {
-    fc.assert(
+  Deno.test(`any ${type} round-trips`, async () => {
+    await fc.assert(
       fc.property(packets, (packet) => {
         const reader = new PacketReader({ families: [packet.family] });
         reader.push(encodePacket(packet));
@@ -29,9 +29,9 @@ for (const { type, packets } of KINDS_OF_PACKET) {
   });
 }
 
-Deno.test("PacketReader yields the same packets regardless of chunking", () => {
+Deno.test("PacketReader yields the same packets regardless of chunking", async () => {
   const cuts = fc.array(fc.nat(2000), { minLength: 1, maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(ANY_PACKET, { maxLength: 8 }), cuts, fc.boolean(), (packets, cuts, readsEach) => {
       const bytes = concat(packets.map((packet) => encodePacket(packet)));
       const reader = new PacketReader();
@@ -54,8 +54,8 @@ Deno.test("PacketReader yields the same packets regardless of chunking", () => {
   );
 });
 
-Deno.test("varints are canonical: any accepted bytes re-encode identically", () => {
-  fc.assert(
+Deno.test("varints are canonical: any accepted bytes re-encode identically", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 10 }), (bytes) => {
       const reader = new ByteReader(bytes);
       let value: number;
@@ -73,16 +73,16 @@ Deno.test("varints are canonical: any accepted bytes re-encode identically", () 
   );
 });
 
-slowTest("messages are canonical: any accepted body re-encodes identically", () => {
+slowTest("messages are canonical: any accepted body re-encodes identically", async () => {
   // Small byte values make valid bodies more likely.
   const byte = fc.oneof(fc.nat(3), fc.nat(255));
   const body = fc.array(byte, { maxLength: 40 }).map((bytes) => Uint8Array.from(bytes));
   let validCount = 0;
   for (const { type, packets } of KINDS_OF_PACKET) {
-    const [sample] = fc.sample(packets, { numRuns: 1, seed: 1 });
+    const [sample] = await fc.sample(packets, { numRuns: 1, seed: 1 });
     if (sample === undefined) throw new Error(`no ${type}`);
     const number = encodePacket(sample)[5] ?? 0;
-    fc.assert(
+    await fc.assert(
       fc.property(body, (body) => {
         const frame = framed(number, body);
         const reader = new PacketReader();

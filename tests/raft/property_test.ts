@@ -1,4 +1,4 @@
-import { assert } from "@std/assert";
+import { assert, assertRejects } from "@std/assert";
 import fc from "../support/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../src/raft/mod.ts";
 import { ELECTION_MAX_MS } from "../support/raft/harness.ts";
@@ -13,9 +13,9 @@ interface RunStats {
 }
 
 /** Returns activity counts, so that callers can detect a vacuous run. */
-function runSchedules(sizes: readonly number[], runs: number): RunStats {
+async function runSchedules(sizes: readonly number[], runs: number): Promise<RunStats> {
   const stats = { committed: 0, terms: 0 };
-  fc.assert(scheduleProperty(sizes, RAFT_RULES, stats), { numRuns: runs });
+  await fc.assert(scheduleProperty(sizes, RAFT_RULES, stats), { numRuns: runs });
   return stats;
 }
 
@@ -29,14 +29,14 @@ function scheduleProperty(sizes: readonly number[], rules: Rules, stats: RunStat
   });
 }
 
-slowTest("random schedules of 3 and 5 servers keep all invariants and converge after healing", () => {
-  const { committed, terms } = runSchedules([3, 5], 250);
+slowTest("random schedules of 3 and 5 servers keep all invariants and converge after healing", async () => {
+  const { committed, terms } = await runSchedules([3, 5], 250);
   assert(committed > 250 * 5, `only ${committed} entries were committed`);
   assert(terms > 250, `only ${terms} leaders were elected`);
 });
 
-Deno.test("random schedules of 1, 2, 4 and 7 servers keep all invariants", () => {
-  const { committed } = runSchedules([1, 2, 4, 7], 60);
+Deno.test("random schedules of 1, 2, 4 and 7 servers keep all invariants", async () => {
+  const { committed } = await runSchedules([1, 2, 4, 7], 60);
   assert(committed > 60 * 5, `only ${committed} entries were committed`);
 });
 
@@ -59,11 +59,11 @@ const MUTANTS: { [name: string]: Partial<Rules> } = {
 };
 
 for (const [name, rules] of Object.entries(MUTANTS)) {
-  slowTest(`random schedules catch the mutant: ${name}`, () => {
+  slowTest(`random schedules catch the mutant: ${name}`, async () => {
     const mutant = { ...RAFT_RULES, ...rules };
     const property = scheduleProperty([2, 3, 4, 5], mutant, { committed: 0, terms: 0 });
     // Failure is expected, so skip shrinking. The fixed seed makes it deterministic.
-    const { failed } = fc.check(property, { numRuns: 200, seed: 7, endOnFailure: true });
-    assert(failed, "the mutant survived 200 schedules");
+    const run = () => fc.assert(property, { numRuns: 200, seed: 7, endOnFailure: true });
+    await assertRejects(run, Error, "Property failed", "the mutant survived 200 schedules");
   });
 }

@@ -176,7 +176,7 @@ function createBatch(commands: readonly Uint8Array[], index: number): Entry {
   return { index, term: 1, kind: "command", ...batch.take(new ByteArena()) };
 }
 
-slowTest("a batch is equivalent to its individual commands, including duplicates", () => {
+slowTest("a batch is equivalent to its individual commands, including duplicates", async () => {
   // Client ids differ in a single byte at any position.
   const write = fc.tuple(fc.nat(15), fc.nat(1), fc.integer({ min: 1, max: 9 }), fc.nat(2)).map((
     [at, byte, ...rest],
@@ -194,7 +194,7 @@ slowTest("a batch is equivalent to its individual commands, including duplicates
     }
     return [trace, state.machine.runs, state.machine.last];
   };
-  fc.assert(fc.property(commands, (commands) => {
+  await fc.assert(fc.property(commands, (commands) => {
     const singles = commands.map((data, at) => createBatch([data], at + 1));
     assertEquals(traceOf([createBatch(commands, 1)]), traceOf(singles));
   }));

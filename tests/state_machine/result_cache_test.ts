@@ -8,12 +8,12 @@ function entriesOf(results: ResultCache<string>): [number, string][] {
   return entries;
 }
 
-Deno.test("ResultCache behaves like a sorted map, and its copies are independent", () => {
+Deno.test("ResultCache behaves like a sorted map, and its copies are independent", async () => {
   const steps = fc.array(fc.oneof(fc.nat(60), fc.constant("shift" as const)), {
     maxLength: 200,
     size: "max",
   });
-  fc.assert(fc.property(steps, (steps) => {
+  await fc.assert(fc.property(steps, (steps) => {
     const results = new ResultCache<string>();
     let model: [number, string][] = [];
     for (const [i, step] of steps.entries()) {

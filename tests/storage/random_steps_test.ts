@@ -230,8 +230,8 @@ function runSteps(seed: number, steps: readonly Step[]): void {
 
 slowTest(
   "no sequence of appends, rotations, snapshots, failed fsyncs and crashes loses synced data",
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.array(STEP, { maxLength: 60, size: "max" }), runSteps),
       { numRuns: 1000 },
     );

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const variable = "DRAFTY_PROPERTY_SEED";
 const isReadable = Deno.permissions.querySync({ name: "env", variable }).state === "granted";

@@ -38,7 +38,7 @@ export function toStoredValue(
 
 /**
  * Changes the header of a V8-serialized value from format version 16 to 15, in place. Deno writes version 16,
- * which Node 20 rejects. Below 4 GiB the two versions differ only in the header, and both runtimes read 15.
+ * which Node 26 rejects. Below 4 GiB the two versions differ only in the header, and both runtimes read 15.
  */
 function downgradeV8Header(data: Uint8Array): Uint8Array {
   if (data[0] === V8_VERSION_TAG && data[1] === 16) data[1] = 15;

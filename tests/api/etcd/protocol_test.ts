@@ -86,9 +86,9 @@ function encodeLists(protocol: Protocol, schema: DescMessage, message: Init): In
   }));
 }
 
-Deno.test("every response is encoded as the protobuf library does it, also from encoded items", () => {
+Deno.test("every response is encoded as the protobuf library does it, also from encoded items", async () => {
   for (const schema of pb.file_etcd_etcd.messages.filter(({ name }) => name.endsWith("Response"))) {
-    fc.assert(
+    await fc.assert(
       fc.property(generateMessage(schema), fc.boolean(), (message, inAdvance) => {
         const encodeWith = (protocol: Protocol) =>
           concat([

@@ -194,5 +194,5 @@ const PROPERTIES = {
   ),
 };
 for (const [name, steps] of Object.entries(PROPERTIES)) {
-  Deno.test(name, () => fc.assert(fc.asyncProperty(steps, checkFreshness), { numRuns: 250 }));
+  Deno.test(name, () => fc.assert(fc.property(steps, checkFreshness), { numRuns: 250 }));
 }

@@ -38,12 +38,12 @@ const writes = fc.record({
 /** Random splices, most of which make a message invalid. */
 const corruptions = fc.record({ at: fc.nat(400), remove: fc.nat(3), add: fc.uint8Array({ maxLength: 3 }) });
 
-function checkDecoder<Schema extends DescMessage>(
+async function checkDecoder<Schema extends DescMessage>(
   schema: Schema,
   messages: fc.Arbitrary<MessageInitShape<Schema>>,
   read: (body: Uint8Array) => object,
-): void {
-  fc.assert(fc.property(messages, corruptions, (message, corruption) => {
+): Promise<void> {
+  await fc.assert(fc.property(messages, corruptions, (message, corruption) => {
     const encoded = toBinary(schema, create(schema, message));
     assertEquals(normalize(read(encoded)), normalize(fromBinary(schema, encoded)));
     try {
@@ -71,12 +71,12 @@ function normalize(message: unknown): unknown {
   }));
 }
 
-Deno.test("read requests round-trip, and corrupt ones decode or are rejected", () => {
-  checkDecoder(SnapshotReadSchema, reads, decodeRead);
+Deno.test("read requests round-trip, and corrupt ones decode or are rejected", async () => {
+  await checkDecoder(SnapshotReadSchema, reads, decodeRead);
 });
 
-Deno.test("write requests round-trip, and corrupt ones decode or are rejected", () => {
-  checkDecoder(AtomicWriteSchema, writes, decodeWrite);
+Deno.test("write requests round-trip, and corrupt ones decode or are rejected", async () => {
+  await checkDecoder(AtomicWriteSchema, writes, decodeWrite);
 });
 
 Deno.test("decoding a huge list stops one element past its limit", () => {

@@ -29,11 +29,11 @@ function createConnectedRelay() {
   return { ...fixture, target };
 }
 
-Deno.test("a relay copies both directions intact, however reads and partial writes interleave", () => {
+Deno.test("a relay copies both directions intact, however reads and partial writes interleave", async () => {
   const schedules = fc.array(fc.tuple(fc.nat(4), fc.integer({ min: 1, max: 9_000 })), { maxLength: 60 });
   const requests = patternBytes(50_000);
   const responses = patternBytes(50_000, 100);
-  fc.assert(fc.property(schedules, (schedule) => {
+  await fc.assert(fc.property(schedules, (schedule) => {
     const { client, target, refill } = createConnectedRelay();
     let [unreadRequests, unreadResponses]: [Uint8Array, Uint8Array] = [requests, responses];
     const steps: ((byteCount: number) => void)[] = [

@@ -27,7 +27,7 @@ Deno.test("a key starting with [ is a tuple in a database, and any other is a pl
   });
 });
 
-slowTest("every tuple round-trips through formatKey() and parseKey()", () => {
+slowTest("every tuple round-trips through formatKey() and parseKey()", async () => {
   const part = fc.oneof(
     fc.string({ unit: "binary" }),
     fc.double(),
@@ -35,7 +35,7 @@ slowTest("every tuple round-trips through formatKey() and parseKey()", () => {
     fc.boolean(),
     fc.uint8Array({ maxLength: 8 }),
   );
-  fc.assert(fc.property(fc.array<KeyPart>(part, { maxLength: 4 }), (parts) => {
+  await fc.assert(fc.property(fc.array<KeyPart>(part, { maxLength: 4 }), (parts) => {
     const bytes = encodeTupleKey(parts);
     const shown = formatKey("default", bytes);
     assertEquals(parseKey(createArgs(), shown).bytes, bytes, shown);

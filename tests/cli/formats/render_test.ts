@@ -4,13 +4,13 @@ import { bytesToJson } from "../../../src/cli/formats/json.ts";
 import { escapeBytes, unescapeBytes } from "../../../src/cli/formats/render.ts";
 import { slowTest } from "../../support/slow.ts";
 
-slowTest("escapeBytes() returns one printable line that unescapeBytes() reverses", () => {
+slowTest("escapeBytes() returns one printable line that unescapeBytes() reverses", async () => {
   const anyBytes = fc.oneof(
     fc.uint8Array({ maxLength: 40 }),
     fc.string({ unit: "binary", maxLength: 40 }).filter((text) => text.isWellFormed())
       .map((text) => new TextEncoder().encode(text)),
   );
-  fc.assert(fc.property(anyBytes, (bytes) => {
+  await fc.assert(fc.property(anyBytes, (bytes) => {
     const line = escapeBytes(bytes);
     assert(!/[\p{Cc}\p{Zl}\p{Zp}]/u.test(line), line);
     assertEquals(unescapeBytes(line), bytes.slice());

@@ -30,13 +30,13 @@ Deno.test("an unclosed quote is a usage error with a hint", () => {
   golden("unclosed-quote", assertThrows(() => splitWords(`put k 'two words`), UsageError).message);
 });
 
-Deno.test("quoted words round-trip with either quote character", () => {
+Deno.test("quoted words round-trip with either quote character", async () => {
   const quotes = fc.constantFrom('"', "'");
   const texts = fc.oneof(
     fc.string(),
     fc.string({ unit: fc.constantFrom("a", " ", '"', "'", "\\", "=", "-") }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(texts), quotes, (words, quote) => {
       assertEquals(splitWords(`-- ${words.map((word) => quoted(word, quote)).join(" ")}`), ["--", ...words]);
     }),

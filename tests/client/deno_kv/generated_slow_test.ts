@@ -181,7 +181,7 @@ async function collectOutcomes(kv: Deno.Kv, calls: Call[]): Promise<unknown> {
 
 denoKvTest("generated calls have the same results and error classes as in Deno KV", async (openTheirs) => {
   await fc.assert(
-    fc.asyncProperty(generateCalls(), async (calls) => {
+    fc.property(generateCalls(), async (calls) => {
       await using cluster = new StoreCluster();
       // On a busy machine, a timeout would look like a difference from Deno.
       using ours = await openKv(cluster.addresses, { timeoutMs: 120_000, attemptTimeoutMs: 120_000 });

@@ -128,7 +128,7 @@ virtualTest("an abort or close() ends a schedule at once, whatever it is doing",
 virtualTest("schedules add no listener to their client, and end if it is closed", async (client, host) => {
   const schedules = [startSchedule(host, 60_000), startSchedule(host, 60_000)];
   await startSchedule(host, 60_000).stop(); // must not affect the other two
-  assertEquals(getEventListeners(client.signal, "abort").length, 0); // Node 20 warns above ten
+  assertEquals(getEventListeners(client.signal, "abort").length, 0);
   await client.close();
   schedules.push(startSchedule(host, 60_000));
   await Promise.all(schedules.map(({ running }) => running));

@@ -10,7 +10,7 @@ import { PERMISSIONS } from "../../../tools/permissions.ts";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
-const TYPESCRIPT = "typescript@5.9.3";
+const TYPESCRIPT = "typescript@7.1.2";
 const TEST_CLUSTER = `const { startTestCluster } = require("@drafty/drafty/testing");
 startTestCluster().then((cluster) => cluster.close());`;
 

@@ -35,23 +35,23 @@ import {
 
 /** Of each kind. The nightly runs use other seeds. */
 const GENERATED_COUNT = 3;
-const generate = <T>(arbitrary: fc.Arbitrary<T>) => fc.sample(arbitrary, GENERATED_COUNT);
+const generate = <T>(arbitrary: fc.Arbitrary<T>) => fc.sample(arbitrary, { numRuns: GENERATED_COUNT });
 
-const documents = generate(fc.array(fc.jsonValue({ stringUnit: "binary" }), { minLength: 5 }))
-  .map((document) => JSON.stringify(document));
+const documents = await generate(
+  fc.array(fc.jsonValue({ stringUnit: "binary" }), { minLength: 5 }).map((items) => JSON.stringify(items)),
+);
+// A double prints with at most 17 significant digits, and these have 19 with their suffix.
+const longIds = await generate(fc.bigInt(10n ** 17n, 9n * 10n ** 17n));
 const samples = [
   ...SAMPLES,
   ...documents.map(json),
   ...documents.map((document) => object(JSON.parse(document), document)),
-  ...generate(fc.string({ unit: "binary" })).map(text),
-  // A double prints with at most 17 significant digits, and these have 19.
-  ...generate(fc.bigInt(10n ** 17n, 9n * 10n ** 17n)).map((id) => inexactJson(`{"id":${id}1}`, `${id}1 at `)),
+  ...(await generate(fc.string({ unit: "binary" }))).map(text),
+  ...longIds.map((id) => inexactJson(`{"id":${id}1}`, `${id}1 at `)),
 ];
 const keyPart = fc.oneof(fc.string({ unit: "grapheme" }), fc.maxSafeInteger(), fc.boolean());
-const keys = [
-  ...KEYS,
-  ...generate(fc.array(keyPart, { minLength: 1 })).map((tuple): KeySample => [JSON.stringify(tuple), tuple]),
-];
+const tuples = await generate(fc.array(keyPart, { minLength: 1 }));
+const keys = [...KEYS, ...tuples.map((tuple): KeySample => [JSON.stringify(tuple), tuple])];
 
 testOnProcesses(
   `every writer agrees with every reader (seed ${fc.readConfigureGlobal().seed})`,

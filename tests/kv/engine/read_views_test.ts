@@ -31,7 +31,7 @@ function assertNextEntries({ scan, left }: Reader, count = left.length): void {
   assertEquals(expected.map(() => scan.next().value.bytes.toHex()).join(), expected.join());
 }
 
-slowTest("read views stay consistent while closed ones are cleaned up, and nothing leaks", () => {
+slowTest("read views stay consistent while closed ones are cleaned up, and nothing leaks", async () => {
   const property = fc.property(fc.array(STEP, { maxLength: 40 }), (steps) => {
     const retainedData = new RetainedData<EntryStore>();
     const store = new EntryStore(0, undefined, retainedData);
@@ -53,7 +53,7 @@ slowTest("read views stay consistent while closed ones are cleaned up, and nothi
     for (let round = 0; round < 2; round++) putAll(store, KEYS, 1);
     assertEquals([retainedData.withOpenViews.size, retainedData.reclaimable.size], [0, 0]);
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
 for (const how of ["overwritten", "deleted"]) {

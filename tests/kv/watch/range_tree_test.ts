@@ -8,12 +8,12 @@ import { disjoint, type RangeNode, RangeTree } from "../../../src/kv/watch/range
 /** A tiny keyspace, so that bounds are often equal or empty. */
 const anyKey = fc.uint8Array({ maxLength: 2, max: 3 });
 
-Deno.test("a key matches exactly the ranges that contain it, across inserts and removals", () => {
+Deno.test("a key matches exactly the ranges that contain it, across inserts and removals", async () => {
   const step = fc.oneof(
     { weight: 2, arbitrary: fc.record({ from: anyKey, before: anyKey }) },
     { weight: 1, arbitrary: fc.nat() },
   );
-  fc.assert(fc.property(fc.array(fc.tuple(step, anyKey), { maxLength: 150, size: "max" }), (steps) => {
+  await fc.assert(fc.property(fc.array(fc.tuple(step, anyKey), { maxLength: 150, size: "max" }), (steps) => {
     const tree = new RangeTree<number>();
     const nodes: RangeNode<number>[] = [];
     for (const [at, [change, key]] of steps.entries()) {
@@ -30,11 +30,11 @@ Deno.test("a key matches exactly the ranges that contain it, across inserts and 
   }));
 });
 
-Deno.test("disjoint() covers each key of the input ranges exactly once", () => {
+Deno.test("disjoint() covers each key of the input ranges exactly once", async () => {
   const anyRange = fc.record({ from: anyKey, before: anyKey }).filter(({ from, before }) =>
     isBetween(from, from, before)
   );
-  fc.assert(fc.property(fc.array(anyRange), anyKey, (ranges, key) => {
+  await fc.assert(fc.property(fc.array(anyRange), anyKey, (ranges, key) => {
     const countIn = (some: readonly KeyRange[]) =>
       some.filter(({ from, before }) => isBetween(key, from, before)).length;
     assertEquals(countIn(disjoint(ranges)), Math.min(1, countIn(ranges)));

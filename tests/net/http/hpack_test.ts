@@ -41,7 +41,7 @@ slowTest("HPACK agrees with hpack.js in both directions", async () => {
   );
   const fields = fc.record({ name: text, value: text, huffman: fc.boolean(), incremental: fc.boolean() });
   const toPair = ({ name, value }: { name: string; value: string }) => [name, value];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fields, { maxLength: 100 }), (list) => {
       const options = { table: { maxSize: 4_096 } };
       const compressor = hpack.compressor.create(options);

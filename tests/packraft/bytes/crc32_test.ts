@@ -18,8 +18,8 @@ Deno.test("crc32() equals zlib's for every short length and alignment", () => {
   }
 });
 
-slowTest("crc32() equals zlib's for long random bytes", () => {
-  fc.assert(
+slowTest("crc32() equals zlib's for long random bytes", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 0, maxLength: 100_000 }), (bytes) => {
       assertEquals(crc32(bytes), zlibCrc32(bytes));
     }),
@@ -27,9 +27,9 @@ slowTest("crc32() equals zlib's for long random bytes", () => {
   );
 });
 
-Deno.test("crc32() can be computed incrementally at any split point", () => {
+Deno.test("crc32() can be computed incrementally at any split point", async () => {
   const bytes = fc.uint8Array({ minLength: 0, maxLength: 500 });
-  fc.assert(fc.property(bytes, fc.nat(500), fc.nat(0xffffffff), (bytes, cut, seed) => {
+  await fc.assert(fc.property(bytes, fc.nat(500), fc.nat(0xffffffff), (bytes, cut, seed) => {
     const head = bytes.subarray(0, cut);
     const tail = bytes.subarray(cut);
     assertEquals(crc32(tail, crc32(head)), crc32(bytes));
@@ -37,10 +37,10 @@ Deno.test("crc32() can be computed incrementally at any split point", () => {
   }));
 });
 
-Deno.test("crc32() of a range equals that of the subarray", () => {
+Deno.test("crc32() of a range equals that of the subarray", async () => {
   const bytes = Uint8Array.from({ length: 300 }, (_, i) => (i * 151 + 89) & 0xff);
   const shifted = bytes.subarray(7);
-  fc.assert(fc.property(fc.nat(293), fc.nat(293), fc.nat(0xffffffff), (a, b, seed) => {
+  await fc.assert(fc.property(fc.nat(293), fc.nat(293), fc.nat(0xffffffff), (a, b, seed) => {
     const start = Math.min(a, b);
     const end = Math.max(a, b);
     assertEquals(crc32(shifted, seed, start, end), zlibCrc32(shifted.subarray(start, end), seed));

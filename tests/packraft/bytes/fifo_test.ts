@@ -2,9 +2,9 @@ import { assertEquals } from "@std/assert";
 import fc from "../../support/fast_check.ts";
 import { Fifo } from "../../../packraft/mod.ts";
 
-Deno.test("Fifo matches an array under random pushes and shifts", () => {
+Deno.test("Fifo matches an array under random pushes and shifts", async () => {
   const step = fc.record({ pushed: fc.nat({ max: 100 }), taken: fc.nat({ max: 100 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const fifo = new Fifo<number>();
       const model: number[] = [];

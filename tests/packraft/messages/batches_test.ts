@@ -14,9 +14,9 @@ function createBatch(commands: readonly Uint8Array[], index = 7): Entry {
   return { index, term: 2, kind: "command", headers: HEADERS, ...writer.take(new ByteArena()) };
 }
 
-Deno.test("splitBatch() assigns consecutive indexes and puts the headers on the first command", () => {
+Deno.test("splitBatch() assigns consecutive indexes and puts the headers on the first command", async () => {
   const commands = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 });
-  fc.assert(fc.property(commands, (commands) => {
+  await fc.assert(fc.property(commands, (commands) => {
     const singles = splitBatch(createBatch(commands));
     assertEquals(
       singles,
@@ -31,11 +31,13 @@ Deno.test("splitBatch() assigns consecutive indexes and puts the headers on the 
   }));
 });
 
-Deno.test("splitBatch() returns the declared number of commands for any bytes", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), fc.integer({ min: 1, max: 20 }), (data, count) => {
-    const singles = splitBatch({ index: 1, term: 1, kind: "command", count, data });
-    assertEquals(singles.map(({ index }) => index), Array.from({ length: count }, (_, at) => at + 1));
-  }));
+Deno.test("splitBatch() returns the declared number of commands for any bytes", async () => {
+  await fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 60 }), fc.integer({ min: 1, max: 20 }), (data, count) => {
+      const singles = splitBatch({ index: 1, term: 1, kind: "command", count, data });
+      assertEquals(singles.map(({ index }) => index), Array.from({ length: count }, (_, at) => at + 1));
+    }),
+  );
 });
 
 Deno.test("splitBatches() leaves unbatched entries unchanged", () => {

@@ -58,9 +58,9 @@ const MEMBER_LISTS = (arbitraryValues(MEMBERS.shape) as fc.Arbitrary<Member[]>).
   return [...byId.values()].sort((a, b) => a.id - b.id);
 });
 
-Deno.test("any valid membership round-trips", () => {
+Deno.test("any valid membership round-trips", async () => {
   let memberCount = 0;
-  fc.assert(fc.property(MEMBER_LISTS, (members) => {
+  await fc.assert(fc.property(MEMBER_LISTS, (members) => {
     memberCount += members.length;
     assertEquals(decodeMembership(encodeMembership(of(members))), of(members));
   }));

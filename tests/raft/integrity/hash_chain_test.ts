@@ -33,9 +33,9 @@ function compare(
   return comparison.hasMismatch ? "different" : "unknown";
 }
 
-Deno.test("chains that start at different snapshots match, however long they are", () => {
+Deno.test("chains that start at different snapshots match, however long they are", async () => {
   const start = fc.oneof(fc.nat(3), fc.nat(100_000), fc.nat(90).map((count) => count * 1_024));
-  fc.assert(
+  await fc.assert(
     fc.property(start, start, fc.nat(150_000), fc.nat(16_000), (first, second, length, lead) => {
       const index = Math.max(first, second) + 1 + length;
       const leader = new Process(first).applyUpTo(index + lead);

@@ -2,12 +2,12 @@ import { assertEquals } from "@std/assert";
 import { ChunkedList } from "../../../src/raft/log/entry_list.ts";
 import fc from "../../support/fast_check.ts";
 
-Deno.test("ChunkedList behaves like an array, including at chunk boundaries", () => {
+Deno.test("ChunkedList behaves like an array, including at chunk boundaries", async () => {
   const step = fc.tuple(
     fc.constantFrom("push", "push", "set", "truncate", "dropFirst"),
     fc.constantFrom(0, 1, 4_095, 4_096, 4_097, 8_192),
   );
-  fc.assert(fc.property(fc.array(step, { maxLength: 15 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 15 }), (steps) => {
     const list = new ChunkedList<number>();
     const model: number[] = [];
     let next = 0;

@@ -62,14 +62,14 @@ function assertHolds(list: EntryList, entries: readonly Entry[], unloaded: numbe
   assertEquals(list.slice(middle, middle), []);
 }
 
-Deno.test("EntryList matches an array model under push, truncate, unloadOldest and dropFirst", () => {
+Deno.test("EntryList matches an array model under push, truncate, unloadOldest and dropFirst", async () => {
   const step = fc.oneof(
     fc.record({ do: fc.constant("push" as const), count: fc.integer({ min: 1, max: 400 }) }),
     fc.record({ do: fc.constant("truncate" as const), fraction: fc.nat(10).map((tenths) => tenths / 10) }),
     fc.record({ do: fc.constant("unload" as const), fraction: fc.nat(10).map((tenths) => tenths / 10) }),
     fc.record({ do: fc.constant("dropFirst" as const), fraction: fc.nat(10).map((tenths) => tenths / 10) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const list = new EntryList([]);
       let model: Entry[] = [];

@@ -2,9 +2,9 @@ import { assertEquals } from "@std/assert";
 import { RaftLog } from "../../../src/raft/log/log.ts";
 import fc from "../../support/fast_check.ts";
 
-Deno.test("term boundary lookups match a linear scan", () => {
+Deno.test("term boundary lookups match a linear scan", async () => {
   const batches = fc.array(fc.record({ rise: fc.nat(2), count: fc.integer({ min: 1, max: 3 }) }));
-  fc.assert(fc.property(fc.nat(3), batches, (baseIndex, batches) => {
+  await fc.assert(fc.property(fc.nat(3), batches, (baseIndex, batches) => {
     const log = new RaftLog({ index: baseIndex, term: baseIndex }, []);
     for (const { rise, count } of batches) {
       const term = Math.max(1, log.lastTerm + rise);

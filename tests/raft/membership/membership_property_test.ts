@@ -1,5 +1,5 @@
 /** Random schedules with membership changes, leadership transfers and follower reads. */
-import { assert } from "@std/assert";
+import { assert, assertRejects } from "@std/assert";
 import fc from "../../support/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../../src/raft/mod.ts";
 import { ELECTION_MAX_MS } from "../../support/raft/harness.ts";
@@ -40,14 +40,17 @@ function scheduleProperty(rules: Rules, stats: RunStats) {
   });
 }
 
-slowTest("random schedules with membership changes keep all invariants and converge after healing", () => {
-  const stats = { committed: 0, changes: 0, promotions: 0 };
-  fc.assert(scheduleProperty(RAFT_RULES, stats), { numRuns: RUNS });
-  const { committed, changes, promotions } = stats;
-  assert(committed > RUNS * 8, `only ${committed} entries were committed`);
-  assert(changes > RUNS * 3, `only ${changes} membership changes were committed`);
-  assert(promotions > RUNS / 5, `only ${promotions} runs ended with a promoted member`);
-});
+slowTest(
+  "random schedules with membership changes keep all invariants and converge after healing",
+  async () => {
+    const stats = { committed: 0, changes: 0, promotions: 0 };
+    await fc.assert(scheduleProperty(RAFT_RULES, stats), { numRuns: RUNS });
+    const { committed, changes, promotions } = stats;
+    assert(committed > RUNS * 8, `only ${committed} entries were committed`);
+    assert(changes > RUNS * 3, `only ${changes} membership changes were committed`);
+    assert(promotions > RUNS / 5, `only ${promotions} runs ended with a promoted member`);
+  },
+);
 
 /** Broken rules that these schedules must catch. Subtler ones are left to the simulator. */
 const MUTANTS: { [name: string]: Partial<Rules> } = {
@@ -61,10 +64,10 @@ const MUTANTS: { [name: string]: Partial<Rules> } = {
 };
 
 for (const [name, rules] of Object.entries(MUTANTS)) {
-  slowTest(`random schedules with membership changes catch the mutant: ${name}`, () => {
+  slowTest(`random schedules with membership changes catch the mutant: ${name}`, async () => {
     const stats = { committed: 0, changes: 0, promotions: 0 };
     const property = scheduleProperty({ ...RAFT_RULES, ...rules }, stats);
-    const { failed } = fc.check(property, { numRuns: RUNS, seed: 7, endOnFailure: true });
-    assert(failed, `the mutant survived ${RUNS} schedules`);
+    const run = () => fc.assert(property, { numRuns: RUNS, seed: 7, endOnFailure: true });
+    await assertRejects(run, Error, "Property failed", `the mutant survived ${RUNS} schedules`);
   });
 }

@@ -32,13 +32,15 @@ Deno.test("the leader logs no command that is cut short, too long or unknown", (
   }
 });
 
-Deno.test("no change to a command stops the leader", () => {
+Deno.test("no change to a command stops the leader", async () => {
   const change = fc.record({ at: fc.nat(40), byte: fc.oneof(fc.nat(8), fc.nat(255)) });
-  fc.assert(fc.property(fc.constantFrom(...SAMPLE_COMMANDS.values()), change, (sample, { at, byte }) => {
-    const command = sample.with(at % sample.length, byte);
-    const { isLogged } = submit(command);
-    if (command[0] === 0 && parseCommand(command) === undefined) assertEquals(isLogged, false);
-  }));
+  await fc.assert(
+    fc.property(fc.constantFrom(...SAMPLE_COMMANDS.values()), change, (sample, { at, byte }) => {
+      const command = sample.with(at % sample.length, byte);
+      const { isLogged } = submit(command);
+      if (command[0] === 0 && parseCommand(command) === undefined) assertEquals(isLogged, false);
+    }),
+  );
 });
 
 Deno.test("the leader can decode every put and delete that it encodes", () => {

@@ -17,8 +17,8 @@ function setUp() {
   return { clock, scheduler, served, job, nextTurn: () => clock.advance(0) };
 }
 
-Deno.test("a turn takes at most 18 ms and serves every priority, whichever floods it first", () => {
-  fc.assert(fc.property(fc.shuffledSubarray(PRIORITIES, { minLength: 1 }), (priorities) => {
+Deno.test("a turn takes at most 18 ms and serves every priority, whichever floods it first", async () => {
+  await fc.assert(fc.property(fc.shuffledSubarray(PRIORITIES, { minLength: 1 }), (priorities) => {
     const { scheduler, served, job, nextTurn } = setUp();
     for (const priority of priorities) {
       for (let i = 0; i < 100; i++) scheduler.run(priority, job(priority, 1));

@@ -272,8 +272,8 @@ function assertExplains(order: readonly Operation[], operations: readonly Operat
   for (const { id, returnedAt } of operations) assert(returnedAt === undefined || placed.has(id));
 }
 
-Deno.test("checkLinearizability() accepts every history of a correct register", () => {
-  fc.assert(
+Deno.test("checkLinearizability() accepts every history of a correct register", async () => {
+  await fc.assert(
     fc.property(arbitrarySteps(120, 40, 3), (all) => {
       assertEquals(checkLinearizability(historyOf(all)).outcome, "linearizable");
     }),
@@ -281,8 +281,8 @@ Deno.test("checkLinearizability() accepts every history of a correct register", 
   );
 });
 
-Deno.test("searchOrder() returns a valid linearization", () => {
-  fc.assert(
+Deno.test("searchOrder() returns a valid linearization", async () => {
+  await fc.assert(
     fc.property(arbitrarySteps(60, 6), (all) => {
       const operations = historyOf(all);
       const result = searchOrder(operations, 100_000);
@@ -293,10 +293,10 @@ Deno.test("searchOrder() returns a valid linearization", () => {
   );
 });
 
-Deno.test("checkLinearizability() agrees with brute force on small histories", () => {
+Deno.test("checkLinearizability() agrees with brute force on small histories", async () => {
   const counts = { linearizable: 0, violation: 0, undecided: 0 };
   const falsifications = fc.array(fc.option(fc.nat(3), { nil: undefined }), { minLength: 6, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(arbitrarySteps(6, 3), falsifications, (all, falsification) => {
       const operations = falsified(historyOf(all), falsification);
       const { outcome } = checkLinearizability(operations);
@@ -309,10 +309,10 @@ Deno.test("checkLinearizability() agrees with brute force on small histories", (
   assert(counts.linearizable > 500 && counts.violation > 500, JSON.stringify(counts));
 });
 
-Deno.test("the history is linearizable before the reported response, but not including it", () => {
+Deno.test("the history is linearizable before the reported response, but not including it", async () => {
   const falsifications = fc.array(fc.option(fc.nat(3), { nil: undefined }), { minLength: 6, maxLength: 6 });
   let violations = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(arbitrarySteps(6, 3), falsifications, (all, falsification) => {
       const operations = falsified(historyOf(all), falsification);
       const verdict = checkLinearizability(operations);

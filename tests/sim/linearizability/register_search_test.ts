@@ -37,9 +37,9 @@ const arbitraryHistory: fc.Arbitrary<Operation[]> = fc.array(
   })
 );
 
-Deno.test("searchOrder() agrees with brute force on arbitrary intervals and results", () => {
+Deno.test("searchOrder() agrees with brute force on arbitrary intervals and results", async () => {
   const outcomes = { linearizable: 0, violation: 0, undecided: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(arbitraryHistory, (history) => {
       const result = searchOrder(history, ENOUGH_STEPS);
       outcomes[result.outcome]++;
@@ -54,7 +54,7 @@ Deno.test("searchOrder() agrees with brute force on arbitrary intervals and resu
   assert(outcomes.linearizable > 400 && outcomes.violation > 400, JSON.stringify(outcomes));
 });
 
-Deno.test("searchOrder() agrees with brute force when one result of a valid history is changed", () => {
+Deno.test("searchOrder() agrees with brute force when one result of a valid history is changed", async () => {
   const outcomes = { linearizable: 0, violation: 0, undecided: 0 };
   const changes = fc.record({
     seed: fc.nat(),
@@ -64,7 +64,7 @@ Deno.test("searchOrder() agrees with brute force when one result of a valid hist
     victim: fc.nat(),
     output: fc.option(fc.nat({ max: 5 }), { nil: undefined }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(changes, ({ seed, clients, unknown, values, victim, output }) => {
       const history = generateHistory(seed, { operations: 6, clients, keys: 1, unknown, values });
       const responses = history.filter(({ kind, returnedAt }) => kind !== "put" && returnedAt !== undefined);

@@ -11,8 +11,8 @@ function runAll(queue: EventQueue, upToMs = Infinity): void {
   while (queue.runNext(upToMs));
 }
 
-Deno.test("EventQueue runs events in time order, breaking ties by insertion order", () => {
-  fc.assert(fc.property(fc.array(fc.nat(20), { maxLength: 200 }), (times) => {
+Deno.test("EventQueue runs events in time order, breaking ties by insertion order", async () => {
+  await fc.assert(fc.property(fc.array(fc.nat(20), { maxLength: 200 }), (times) => {
     const queue = new EventQueue();
     const ran: [number, number][] = [];
     times.forEach((atMs, i) => queue.at(atMs, () => ran.push([queue.nowMs, i])));

@@ -19,7 +19,7 @@ export async function runSuiteInDeno(path: string): Promise<string[]> {
 /** Installs the npm client without its optional local database backend, and returns `folder`. */
 export async function installNpmClient(folder: string, ...otherPackages: string[]): Promise<string> {
   const flags = ["--omit=optional", "--no-audit", "--no-fund", "--no-package-lock", "--prefer-offline"];
-  await run("npm", ["install", "--prefix", folder, ...flags, "@deno/kv@0.14.0", ...otherPackages]);
+  await run("npm", ["install", "--prefix", folder, ...flags, "@deno/kv@0.14.2", ...otherPackages]);
   return folder;
 }
 

@@ -2,7 +2,7 @@
  * Deno KV conformance suite. Prints one JSON line per step; each client must print the same lines against
  * drafty as against Deno's own database.
  *
- * Deno: `kv_suite.js PATH`. Node: `KV_MODULE=file:///… kv_suite.js URL`. Plain JavaScript so that Node 20 can
+ * Deno: `kv_suite.js PATH`. Node: `KV_MODULE=file:///… kv_suite.js URL`. Plain JavaScript so that Node can
  * run it.
  */
 const isDeno = typeof Deno !== "undefined";

@@ -10,8 +10,8 @@ function createHistogram(latenciesMs: readonly number[]): LatencyHistogram {
   return histogram;
 }
 
-Deno.test("LatencyHistogram.percentileMs() is within 0.5% of the exact percentile", () => {
-  fc.assert(fc.property(
+Deno.test("LatencyHistogram.percentileMs() is within 0.5% of the exact percentile", async () => {
+  await fc.assert(fc.property(
     fc.array(latency, { minLength: 1, maxLength: 300 }),
     fc.constantFrom(0.01, 0.5, 0.9, 0.99, 1),
     (latenciesMs, fraction) => {
@@ -23,8 +23,8 @@ Deno.test("LatencyHistogram.percentileMs() is within 0.5% of the exact percentil
   ));
 });
 
-Deno.test("LatencyHistogram tracks the exact count, minimum and maximum", () => {
-  fc.assert(fc.property(fc.array(latency, { minLength: 1, maxLength: 100 }), (latenciesMs) => {
+Deno.test("LatencyHistogram tracks the exact count, minimum and maximum", async () => {
+  await fc.assert(fc.property(fc.array(latency, { minLength: 1, maxLength: 100 }), (latenciesMs) => {
     const histogram = createHistogram(latenciesMs);
     assertEquals(
       [histogram.count, histogram.minMs, histogram.maxMs, histogram.percentileMs(1)],
@@ -33,8 +33,8 @@ Deno.test("LatencyHistogram tracks the exact count, minimum and maximum", () => 
   }));
 });
 
-Deno.test("LatencyHistogram.countsFrom() counts each sample in exactly one range", () => {
-  fc.assert(fc.property(
+Deno.test("LatencyHistogram.countsFrom() counts each sample in exactly one range", async () => {
+  await fc.assert(fc.property(
     fc.array(latency, { maxLength: 100 }),
     fc.uniqueArray(latency, { minLength: 1, maxLength: 10 }),
     (latenciesMs, bounds) => {
