@@ -9,7 +9,10 @@ const KILL_COUNT = await countFromEnvironment("DRAFTY_ETCD_KILLS", 1);
 const NODES = [1, 2, 3];
 const DRAFTY = `deno run -A --no-check ${shellLine([PROGRAM_PATH])}`;
 
-const localize = (text: string) => text.replaceAll(/host(\d):9101/g, "127.0.0.1:910$1");
+/** On Node 26, etcd3's gRPC library cannot use TLS with an IP address. */
+const HOST_FOR_NODE = "localhost";
+
+const localize = (text: string, host = "127.0.0.1") => text.replaceAll(/host(\d):9101/g, `${host}:910$1`);
 
 function readRecipe(heading: string, index = 0): string {
   return localize(readCodeBlocks("guides/etcd", heading, "sh|yaml")[index]!);
@@ -23,17 +26,17 @@ async function installPackages({ directory }: Sandbox, ...packages: string[]): P
 const withEtcdctl = (script: string) => `${readRecipe("etcdctl")}${script}`;
 
 /** Three nodes with TLS and the guide's credentials. */
-async function startCluster(sandbox: Sandbox) {
+async function startCluster(sandbox: Sandbox, host = "127.0.0.1") {
   await sandbox.run(`
     drafty() { ${DRAFTY} "$@"; }
     scp() { cp -p $2 drafty-cluster/\${3#*:}; }
-    drafty init --hosts ${NODES.map((n) => `127.0.0.1:800${n}:900${n}:910${n}`)}
+    drafty init --hosts ${NODES.map((n) => `${host}:800${n}:900${n}:910${n}`)}
     mv drafty-cluster/admin/* .
     ${readRecipe("Create credentials")}`);
   const start = (node: number) =>
     sandbox.spawn(`cd drafty-cluster/node-${node}; exec ${DRAFTY} --node ${node}`);
   const processes = new Map(NODES.map((node) => [node, start(node)]));
-  const curl = "curl -fsm 10 --cacert tls/ca.pem https://127.0.0.1";
+  const curl = `curl -fsm 10 --cacert tls/ca.pem https://${host}`;
   const findLeader = () =>
     eventually("a leader", WAIT_TIMEOUT_MS, async () => {
       for (const node of NODES) await sandbox.until(`${curl}:910${node}/health`);
@@ -124,12 +127,12 @@ testOnProcesses(
   async () => {
     await using sandbox = await Sandbox.create();
     await installPackages(sandbox, "etcd3@1.1.2");
-    const cluster = await startCluster(sandbox);
+    const cluster = await startCluster(sandbox, HOST_FOR_NODE);
     for (let round = 0; round < KILL_COUNT; round++) {
       const leader = await cluster.findLeader();
       await sandbox.run("rm -f stop writes");
       const client = sandbox.spawn(
-        `exec node "$CHECKOUT/tests/end_to_end/etcd3_client.cjs" https://127.0.0.1:910${
+        `exec node "$CHECKOUT/tests/end_to_end/etcd3_client.cjs" https://${HOST_FOR_NODE}:910${
           leader % 3 + 1
         } > writes`,
       );
@@ -149,10 +152,10 @@ testOnProcesses("Keyv works with TLS and a token", async () => {
   const [install = "", program = ""] = readCodeBlocks("guides/recipes", "Keyv", "sh|js");
   const [credentials] = readCodeBlocks("guides/recipes", "TLS and tokens", "js");
   await installPackages(sandbox, ...install.trim().split(" ").slice(2));
-  await startCluster(sandbox);
+  await startCluster(sandbox, HOST_FOR_NODE);
   await Deno.writeTextFile(
     `${sandbox.directory}/app.mjs`,
-    localize(program.replace("const cache", `${credentials}$&`)),
+    localize(program.replace("const cache", `${credentials}$&`), HOST_FOR_NODE),
   );
   assertEquals(await sandbox.run("timeout 60 node app.mjs"), "{ name: 'Ada' }\n");
 }, sandboxProblem("node", "npm"));

@@ -6,7 +6,7 @@ import { writeTokens } from "../../support/api/token_files.ts";
 import { encodeStoreCommand } from "../../support/kv/store_commands.ts";
 import { WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
-Deno.test("a node decodes a scoped token's command only for its keys, audit record, level and cost, and to apply it", async () => {
+Deno.test("a node decodes a scoped token's command once to admit it and once to apply it", async () => {
   using cleanup = new DisposableStack();
   const tokensFile = cleanup.adopt(Deno.makeTempFileSync(), Deno.removeSync);
   const token = "drafty_app";
@@ -14,6 +14,8 @@ Deno.test("a node decodes a scoped token's command only for its keys, audit reco
   await using cluster = new HttpCluster(1, `[access]\ntokens = "${tokensFile}"`);
   await cluster.start(1);
   await cluster.untilReady();
+  // This first use builds the codec, which replaces its `read`.
+  const command = encodeStoreCommand("transaction", { database: "etcd", comparisons: [], operations: [] });
   const { read } = TRANSACTION;
   let count = 0;
   const countAndRead: typeof read = (reader) => (count++, read(reader));
@@ -27,11 +29,9 @@ Deno.test("a node decodes a scoped token's command only for its keys, audit reco
     headers: { authorization: token },
     body,
   });
-  assertEquals([(await response.json()).succeeded, count], [true, 5]);
+  assertEquals([(await response.json()).succeeded, count], [true, 2]);
 
   using client = new RpcClient({ servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS, token });
-  await client.submit(
-    encodeStoreCommand("transaction", { database: "etcd", comparisons: [], operations: [] }),
-  );
-  assertEquals(count, 10);
+  await client.submit(command);
+  assertEquals(count, 4);
 });

@@ -4,10 +4,11 @@
  */
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { cpSync } from "node:fs";
-import { formatVersionstamp, RESTORE_VERSION_MARGIN } from "../../../../packraft/mod.ts";
+import { formatVersionstamp } from "../../../../packraft/mod.ts";
 import { FailedPreconditionError, RpcClient } from "../../../../src/client/mod.ts";
 import { findQuestion } from "../../../../src/diagnostics/explain/questions.ts";
 import { DenoFileSystem } from "../../../../src/platform/mod.ts";
+import { RESUME_MARGIN } from "../../../../src/state_machine/mod.ts";
 import { failureText, run, runWith, successText } from "../../../support/cli/capture.ts";
 import { InProcessCluster } from "../../../support/in_process_cluster.ts";
 import { testOnLoopback } from "../../../support/loopback.ts";
@@ -127,7 +128,7 @@ testOnLoopback("resume shows the directories, and covers only the processes that
   assertMatch(successText(await run("resume", ...at(cluster))), /nothing was changed/);
   assertEquals(declined.out.includes("handed out again"), false);
   const { version } = JSON.parse(successText(await run("put", "colour", "red", "--json", ...at(cluster))));
-  assert(version > formatVersionstamp(RESTORE_VERSION_MARGIN), version);
+  assert(version > formatVersionstamp(RESUME_MARGIN), version);
 });
 
 testOnLoopback("an embedded node finishes a resume that reached only one of three copies", async () => {
@@ -154,7 +155,7 @@ testOnLoopback("copies resume unasked on a file system without birth times", asy
   await Promise.all([1, 2, 3].map((node) => startOnCopy(cluster, node)));
   assertEquals(successText(await run("get", "colour", ...at(cluster))).trim(), "green");
   const { version } = JSON.parse(successText(await run("put", "colour", "red", "--json", ...at(cluster))));
-  assert(version < formatVersionstamp(RESTORE_VERSION_MARGIN), "a reboot skips no versions");
+  assert(version < formatVersionstamp(RESUME_MARGIN), "a reboot skips no versions");
 });
 
 testOnLoopback("a real node that meets a cluster of empty nodes says to check the mounts", async () => {
