@@ -10,7 +10,10 @@ const SPACE = 0x20, QUOTE = 0x22, ZERO = 0x30, BACKSLASH = 0x5c, MAX_ASCII = 0x7
 /** The spare capacity after growing, so that the fields after a large value do not double the buffer. */
 const SPARE_BYTES = 512;
 
-/** A growable buffer of JSON text. The caller writes the punctuation. */
+/**
+ * A growable buffer of JSON text. The caller writes the punctuation. Unlike `ByteWriter`, it encodes text and
+ * digits in place, and does not double its buffer for the few bytes after a large value.
+ */
 export class JsonWriter {
   #buffer = new Uint8Array();
   #length = 0;

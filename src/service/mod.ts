@@ -7,6 +7,7 @@
 export { Elections } from "./etcd/elections.ts";
 export {
   copyEntries,
+  copyEntry,
   type EntryEncoder,
   type EntryStreamer,
   type EtcdOptions,

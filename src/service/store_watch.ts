@@ -150,7 +150,7 @@ function toError(response: ClientResponse | undefined): Error {
 export class EventCache<Event extends { readonly length: number }> {
   readonly #events = new Map<number | string, Event>();
   readonly #nowMs: () => number;
-  /** The positions that `isWorthCaching` has seen recently, each in the slot given by its remainder. */
+  /** The positions that `isWorthCaching` saw last, each in the slot given by its remainder. */
   #requested: Float64Array | undefined;
   #sizeBytes = 0;
   #clearedMs = -Infinity;

@@ -200,7 +200,11 @@ export class ReadViews {
       heldBytes += retainedBytes + estimateOrderBytes(counts.keyCount, changes);
       // Charge the table of a disabled history to the newest view that uses it.
       if (revisionTable !== (next ?? this.#records).revisionTable) heldBytes += revisionTable?.heldBytes ?? 0;
-      copyBytes = Math.max(copyBytes, estimateCopyBytes(counts.keyCount, counts.contentBytes));
+      const revisionsBytes = revisionTable ? counts.keyCount * REVISIONS_BYTES + revisionTable.heldBytes : 0;
+      copyBytes = Math.max(
+        copyBytes,
+        estimateCopyBytes(counts.keyCount, counts.contentBytes) + revisionsBytes,
+      );
     }
     return { heldBytes, copyBytes };
   }

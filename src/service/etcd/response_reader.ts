@@ -202,7 +202,12 @@ function toResponse<Kv>({ revision, hasMore, count }: HistoryPage, kvs: readonly
 }
 
 export function copyEntries(entries: readonly HistoryEntry[]): HistoryEntry[] {
-  return entries.map((entry) => ({ ...entry, key: entry.key.slice(), value: entry.value.slice() }));
+  return entries.map(copyEntry);
+}
+
+/** Copies an entry's key and value, which may be views of the store's memory. */
+export function copyEntry<Entry extends Pick<HistoryEntry, "key" | "value">>(entry: Entry): Entry {
+  return { ...entry, key: entry.key.slice(), value: entry.value.slice() };
 }
 
 /**

@@ -80,6 +80,18 @@ Deno.test("the read views that outlive a history are charged once for its revisi
   assertEquals(store.readViewMemory.heldBytes, 0);
 });
 
+Deno.test("one read view stays within the allowance, even if it outlives its history", () => {
+  const machine = new Machine();
+  machine.setHistory(true);
+  const keys = createKeys(512, 4);
+  machine.put(...keys);
+  const scan = machine.store.scan();
+  machine.put(...keys);
+  machine.setHistory(false);
+  assertEquals(machine.retainedBytes, 0);
+  scan.return(undefined);
+});
+
 Deno.test("a snapshot is charged for the revision entries that it holds, until it yields them or stops", () => {
   const [keyCount, keyBytes] = [200, 1_000];
   const machine = new Machine();
