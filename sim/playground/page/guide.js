@@ -120,9 +120,12 @@ function narrate(view, count, hasIntervened) {
 function revealSubject(text) {
   const guide = document.querySelector(".guide");
   if (guide === null || getComputedStyle(guide).position !== "sticky") return;
-  for (const part of [".cluster", ".scroller", ".alarm", ".client form", ".faults:not(:empty)"]) {
+  for (const part of [".cluster", ".scroller", ".client form", ".faults:not(:empty)"]) {
     reveal(document.querySelector(part));
   }
+  // An alarm and the logs that it is about matter more than the controls.
+  const alarm = document.querySelector(".alarm");
+  if (alarm) [document.querySelector(".scroller"), alarm].forEach((part) => reveal(part));
   if (/\brings?\b/.test(text)) reveal(document.querySelector(".cluster"));
 }
 

@@ -146,10 +146,17 @@ browserTest(
     await page.getByText("Only tenant").waitFor();
     await page.getByRole("link", { name: "Failed 1" }).waitFor();
     await checkScreens(page, "tenant");
+    await page.locator(".payload summary").press("Enter");
     await press(page, "Edit");
     await page.getByRole("textbox", { name: "JSON" }).fill('{"url": "https://acme"}');
     await checkScreens(page, "edit-job");
+    await hooks.update(id, "another operator's");
+    await press(page.getByRole("dialog"), "Save");
+    await page.getByRole("dialog").getByText("changed or retried since").waitFor();
+    assertEquals((await hooks.get(id))?.message, "another operator's");
+    await hooks.update(id, { url: "htp://acme" });
     await confirm(page, "Save");
+    await page.locator(".payload pre", { hasText: "https://acme" }).waitFor();
     await press(page, "Retry all");
     await confirm(page, "Retry all");
     assertEquals([(await hooks.get(id))?.message, (await hooks.stats()).failed], [
@@ -161,8 +168,10 @@ browserTest(
     await confirm(page, "Configure");
     assertEquals([(await acme.settings()).concurrency, (await hooks.settings()).concurrency], [3, null]);
 
+    await hooks.pause();
     await follow(page, "Groups");
     await page.getByRole("link", { name: "Groups" }).and(page.locator("[aria-current=page]")).waitFor();
+    await page.getByText("The whole queue is paused.").waitFor();
     await follow(page, "Show all");
     await row("globex").waitFor();
     await checkScreens(page, "tenant-groups");
@@ -179,6 +188,9 @@ browserTest(
     );
     await confirm(page, "Purge");
     assertEquals((await hooks.groups()).map(({ tenant }) => tenant), [undefined]);
+    await page.getByLabel("Tenant name").fill("unlisted");
+    await press(page, "Find");
+    await page.getByText("Only tenant unlisted").waitFor();
   },
 );
 

@@ -483,7 +483,7 @@ browserTest(
     const page = await openDashboard(browser, cluster);
     await signIn(page, "admin-token");
     await follow(page, "orders (1)");
-    await waitForText(page, "Queue orders", "2 behind their group, 1 blocked group");
+    await waitForText(page, "Queue orders", "2 jobs behind their group, 1 blocked group");
     await press(page, "Pause");
     await confirm(page, "Pause");
     await waitForText(page, "Queue orders", "Held back: paused");

@@ -303,7 +303,9 @@ playgroundTest("each violation stops playback and leads to its own cause", async
   await see(page, ".clock", "0.732 s");
   await see(page, ".alarm", /quorumIndex.*at 2\.271 s, Leader Completeness is violated: node 5/);
   await saveScreenshot(page, "playground-phone-cause", false);
-  assert(await isInView(page.locator(".alarm")));
+  for (const part of await page.locator(".alarm, .logs tbody th").all()) {
+    assert(await isInView(part), await part.innerText());
+  }
   await checkScreens(page, "cause");
   await page.keyboard.press("ArrowRight");
   await see(page, ".alarm", /^Commit on a majority is violated/);

@@ -67,7 +67,7 @@ export function formatHolds(stats) {
     is_paused && (paused_until ? `paused until ${timeOfDay(Date.parse(paused_until))}` : "paused"),
     is_at_limit && ready > 0 && (is_full === undefined ? "at its limit" : "throttled"),
     is_full && "full",
-    waiting > 0 && `${count(waiting)} behind their group`,
+    waiting > 0 && pluralize(waiting, "job behind its group", "jobs behind their group"),
     blocked_groups > 0 && pluralize(blocked_groups, "blocked group", "blocked groups"),
     tenants(stats.paused_tenants, "paused"),
     tenants(stats.throttled_tenants, "throttled"),
@@ -122,7 +122,12 @@ export function queueControls(app, queue, stats, settings) {
 function pauseButton(app, queue, { is_paused }) {
   const { tenant } = queue;
   const [label, operation, outcome, text] = is_paused
-    ? ["Resume", "resume", "resumed", "Idle workers start at once."]
+    ? [
+      "Resume",
+      "resume",
+      "resumed",
+      "Idle workers start its jobs at once, unless something else holds them back.",
+    ]
     : [
       "Pause",
       "pause",
@@ -151,7 +156,7 @@ function settingsButton(app, queue, settings) {
     return "The settings are saved.";
   };
   /** @param {string} label @param {string} name @param {object} props @param {string} [hint] */
-  const input = (label, name, props = { placeholder: "No limit" }, hint) =>
+  const input = (label, name, props = { placeholder: tenant ? "As for each tenant" : "No limit" }, hint) =>
     field(
       label,
       { name, type: "number", min: 1, max: MAX_COUNT, defaultValue: initial[name], ...props },
@@ -177,7 +182,8 @@ function settingsButton(app, queue, settings) {
     return actionButton(
       app,
       action,
-      "An empty field restores the queue's setting for each tenant.",
+      "These limits are in effect. One that you change becomes the tenant's own, and one that you clear " +
+        "follows the queue's setting for each tenant.",
       ...tenantRows(),
     );
   }

@@ -258,19 +258,17 @@ function DelayedNotice({ text }) {
 
 /** @param {QueueName} queue */
 function messageSearch(queue, id = "") {
+  return searchForm("Message id", (text) => linkToMessage(queue, text.trim()), id);
+}
+
+/** @param {string} label @param {(text: string) => string} toLink */
+function searchForm(label, toLink, defaultValue = "") {
   /** @param {SubmitEvent} event */
-  const onSubmit = (event) => location.hash = linkToMessage(queue, readForm(event).message?.trim());
-  const label = "Message id";
+  const onSubmit = (event) => location.hash = toLink(readForm(event).text ?? "");
   return h(
     "form",
-    { key: id, class: "id-search", role: "search", onSubmit },
-    h("input", {
-      type: "search",
-      name: "message",
-      defaultValue: id,
-      placeholder: label,
-      "aria-label": label,
-    }),
+    { key: defaultValue, class: "id-search", role: "search", onSubmit },
+    h("input", { type: "search", name: "text", defaultValue, placeholder: label, "aria-label": label }),
     h("button", { class: "quiet" }, "Find"),
   );
 }
@@ -348,8 +346,9 @@ async function loadSummary(queue, signal) {
 /**
  * Says that a view shows only one tenant or group, and links to the view without that filter.
  * @param {QueueName} queue @param {"tenant" | "group"} filter @param {State | "groups"} tab
+ * @param {Stats} [whole] the queue's statistics, if the view does not show them
  */
-function filterLine(queue, filter, tab, remark = "") {
+function filterLine(queue, filter, tab, whole) {
   const href = linkTo({ ...queue, group: null, [filter]: undefined }, tab);
   return queue[filter] &&
     h(
@@ -357,7 +356,7 @@ function filterLine(queue, filter, tab, remark = "") {
       null,
       `Only ${filter} `,
       h("strong", null, queue[filter]),
-      `. ${remark}`,
+      whole?.is_paused ? ". The whole queue is paused. " : ". ",
       h("a", { href }, "Show all"),
     );
 }
@@ -388,8 +387,9 @@ function Subdivisions(app) {
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
-    filterLine(queue, "tenant", "groups"),
+    filterLine(queue, "tenant", "groups", summary?.whole.stats),
     shown && queueControls(app, queue, shown.stats, shown.settings),
+    kind === "tenants" && searchForm("Tenant name", (tenant) => linkTo({ ...queue, tenant }, "ready")),
     h("div", { class: "toolbar" }, stateTabs(queue, kind, shown?.stats)),
     loadingState(app, result),
     shown && rows.length === 0 && placeholder(`No message has a ${kind === "groups" ? "group" : "tenant"}.`),
@@ -435,7 +435,7 @@ function Messages(app) {
     `Queue ${formatName(queue)}`,
     stats && sizeLine(stats),
     stats && unattendedNotice(app, stats),
-    filterLine(queue, "tenant", state, stats?.is_paused ? "The whole queue is paused. " : ""),
+    filterLine(queue, "tenant", state, stats),
     shown && queueControls(app, queue, shown.stats, shown.settings),
     activity && activityChart(stats, activity.minutes),
     messageSearch(queue),
@@ -501,6 +501,7 @@ function FoldedPayload({ queue, message: { id, preview } }) {
   const [isOpen, setOpen] = useState(false);
   const { data, error } = useLiveData(id, {
     load: (signal) => loadPayload(queue, id, signal),
+    pollMs: NOTICE_POLL_MS, // a payload can be edited
     paused: !isOpen,
   });
   /** @param {Event} event */
@@ -515,16 +516,15 @@ function FoldedPayload({ queue, message: { id, preview } }) {
 
 /** @param {QueueName} queue @param {string} id @param {AbortSignal} signal @returns {Promise<string>} */
 async function loadPayload(queue, id, signal) {
-  return await loadExactJson(queue, id, signal) ??
+  return formatExactJson(await request(apiPath(queue, `messages/${id}`), { signal })) ??
     (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
 }
 
 /**
  * Returns a payload as JSON text, or undefined if that would lose types, and show a Date as a string.
- * @param {QueueName} queue @param {string} id @param {AbortSignal} [signal]
+ * @param {{ json?: unknown, v8?: string }} message
  */
-async function loadExactJson(queue, id, signal) {
-  const { json, v8 } = await request(apiPath(queue, `messages/${id}`), { signal });
+function formatExactJson({ json, v8 }) {
   return json !== undefined && v8 === undefined ? JSON.stringify(json, null, 2) : undefined;
 }
 
@@ -568,7 +568,7 @@ function messageTable(app, queue, settings, state, messages) {
     Attempts: ({ attempts }) => count(attempts),
     [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
     "Last error": ({ error }) => error === null ? "–" : foldedError(error),
-    Actions: app.identity.role !== "read" && (({ id, group }) => [
+    Actions: app.identity.role !== "read" && (({ id, tenant, group }) => [
       state === "failed" && actionButton(app, {
         label: "Retry",
         title: `Retry ${describe(id)}?`,
@@ -592,8 +592,10 @@ function messageTable(app, queue, settings, state, messages) {
           destructive: true,
           run: () => post(queue, "cancel", { id }).then(() => "The message was deleted."),
         },
-        "This cancels the job, and cannot be undone. A running handler may keep working until it notices.",
-        group !== null && blocksGroup(settings, state) && unblockingNotice(`group ${group}`),
+        "This cancels the job, and cannot be undone." +
+          (state === "failed" ? "" : " A running handler may keep working until it notices."),
+        group !== null && blocksGroup(settings, state) &&
+          unblockingNotice(`group ${group}${tenant === null ? "" : ` of tenant ${tenant}`}`),
       ),
     ]),
   });
@@ -615,7 +617,8 @@ function nameLines(queue, state) {
  * @param {App} app @param {QueueName} queue @param {string} id
  */
 async function editMessage(app, queue, id) {
-  const defaultValue = await loadExactJson(queue, id);
+  const load = () => request(apiPath(queue, `messages/${id}`));
+  const defaultValue = formatExactJson(await load());
   if (defaultValue === undefined) {
     return app.notify(
       "This message is not exact as JSON. Change it with queue.update().",
@@ -624,6 +627,13 @@ async function editMessage(app, queue, id) {
   /** @param {Record<string, string>} form */
   const run = async ({ text = "" }) => {
     JSON.parse(text);
+    // An update takes no condition, so this leaves only a round trip in which another change can be lost.
+    const current = await load();
+    if (current.state !== "failed" || formatExactJson(current) !== defaultValue) {
+      throw new Error(
+        "the message was changed or retried since you opened it; copy your text and look again",
+      );
+    }
     // Send the text as it was typed, so that the node can refuse a number that parsing would round.
     await request(apiPath(queue, "update"), { method: "POST", body: `{"id":"${id}","json":${text}}` });
     return "The message is saved.";
