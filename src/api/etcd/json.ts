@@ -5,6 +5,7 @@
  * @module
  */
 import { type DescField, type DescMessage, fromJson, ScalarType } from "@bufbuild/protobuf";
+import { checkRepeatedFields } from "../../formats/mod.ts";
 import { REASON_PHRASES } from "../../net/http/mod.ts";
 import type { GrpcError } from "./errors.ts";
 import { file_etcd_etcd } from "./etcd_pb.ts";
@@ -48,11 +49,9 @@ export const JSON_GATEWAY: Protocol = {
   findEnd,
   decode(schema, bytes) {
     const text = decoder.decode(bytes.subarray(0, findEnd(bytes)));
-    return fromJson(
-      schema,
-      JSON.parse(text.trim() || "{}", (...args) => revive(schema, ...args)),
-      READ_OPTIONS,
-    );
+    const json = JSON.parse(text.trim() || "{}", (...args) => revive(schema, ...args));
+    checkRepeatedFields(text, "the body");
+    return fromJson(schema, json, READ_OPTIONS);
   },
   encode(schema, messages, isStream) {
     for (const message of [messages].flat()) {

@@ -117,3 +117,12 @@ Deno.test("the endpoints of etcd's Go clients are accepted as an authority", () 
     assertEquals(parseHead("POST", "/", authority, new Map())?.authority, "[::1]:9101");
   }
 });
+
+Deno.test("a JSON request with a repeated field is refused, because its first value may be a comparison", () => {
+  const body = encode('{"compare":[{"key":"YQ==","target":"VERSION","version":"9"}],"compare":[]}');
+  assertThrows(
+    () => decodeRequest(JSON_GATEWAY, pb.TxnRequestSchema, body),
+    GrpcError,
+    '"compare" is repeated',
+  );
+});
