@@ -41,6 +41,8 @@ export class QueueChecker {
   /** By tenant, the versions of its last start, and of its last start by a new claim. */
   readonly #lastStarts = new Map<string, number>();
   readonly #lastTurns = new Map<string, number>();
+  /** The elapsed time at which each job's last claim lapses. */
+  readonly #claimEndsMs = new WeakMap<Job, number>();
   #index = 0;
 
   /** How often the rarer cases have happened, to show that a run has exercised them. */
@@ -147,6 +149,7 @@ export class QueueChecker {
     );
     const claimed = started.filter(({ now }) => now.claim === this.#index);
     if (result.count !== claimed.length) jobs.fail("queue-contents", "started a job that had been deleted");
+    this.#trackClaims(command, started);
     const ready = jobs.all.filter(({ now }) => now.state === "ready");
     const isReportable = (job: Job) =>
       job.waitsAsSuspect && this.#allows("") !== "no" &&
@@ -170,6 +173,26 @@ export class QueueChecker {
     const left = (command.acceptsSuspect ? suspect : undefined) ??
       (result.count < command.limit && !isTold ? ordinary[0] : undefined);
     if (left !== undefined) jobs.fail("queue-order", `left job ${formatId(left.id)}, which could start`);
+  }
+
+  /**
+   * A late extension counts as a start. If its claim lapsed in the same entry, the job's state does not show
+   * that.
+   */
+  #trackClaims({ updates, ttlMs }: Consume, started: readonly Job[]): void {
+    const { elapsedMs } = this.#limits;
+    for (const job of this.#jobs.all) {
+      const isExtended = updates.some(({ action, id, claim }) =>
+        action === "extend" && claim === job.now.claim && formatId(id) === formatId(job.id)
+      );
+      if (!started.includes(job)) {
+        if (!isExtended) continue;
+        if (this.#claimEndsMs.get(job)! <= elapsedMs) {
+          for (const tenant of new Set(["", job.tenant])) this.#limits.addPossibleStart(tenant);
+        }
+      }
+      this.#claimEndsMs.set(job, elapsedMs + ttlMs);
+    }
   }
 
   /** Checks that the jobs that a claim has taken come before one that it has left, which could start. */
