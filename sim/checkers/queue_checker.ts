@@ -200,6 +200,10 @@ export class QueueChecker {
     const jobs = this.#jobs;
     // With a higher limit, this job may have come to the front of its group with the claim's last start.
     if (jobs.findGroup(job).some((other) => started.includes(other))) return;
+    // If a job ahead of it no longer waits as a suspect, that one gives the group its priority.
+    const mayBeNext = ({ place, waitsAsSuspect, now }: Job) =>
+      place < job.place && waitsAsSuspect && !now.isSuspect;
+    if (jobs.findGroup(job).some(mayBeNext)) return;
     const lower = claimed.find(({ priority }) => priority < job.priority);
     if (lower !== undefined) {
       jobs.fail(
