@@ -174,8 +174,8 @@ export interface Rejoining {
   /** The leader that reports another active incarnation of this node, and since when. */
   duplicate: { readonly reportedBy: NodeId; readonly term: number; readonly sinceMs: number } | undefined;
   /**
-   * When the peers' `RejoinResponse`s first showed that no quorum has an intact or restored log. Undefined
-   * before that, and again once they show such a quorum.
+   * Since when the peers' `RejoinResponse`s have shown that no quorum has an intact or restored log.
+   * Undefined before that, and again once they show such a quorum or a peer falls silent.
    */
   noQuorumSinceMs: number | undefined;
   /** The latest question to the operator, and whether its answer is all that this server still waits for. */
@@ -214,6 +214,7 @@ export interface PeerRejoinState extends
    * that peer knows it.
    */
   readonly senderIncarnation: number;
+  readonly receivedMs: number;
 }
 
 export type Role = Follower | PreCandidate | Candidate | Leader | Rejoining;

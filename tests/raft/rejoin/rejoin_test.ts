@@ -386,6 +386,21 @@ Deno.test("a node does not give up based on an old response, since that peer may
   assertEquals(node.view.role, "rejoining");
 });
 
+Deno.test("a node does not give up on a silent peer because of two responses that were delayed", () => {
+  for (const gapMs of [0, 2 * ELECTION_MAX_MS]) {
+    const node = new RejoinFixture("damaged", { entries: logOf(1, 1) });
+    const respond = () => node.respond(2, 4, "intact");
+    node.respond(3, 4, "damaged");
+    respond();
+    node.wait(gapMs);
+    respond();
+    node.respond(3, 4, "damaged");
+    const gaveUp = node.events.some(({ kind }) => kind === "rejoinImpossible");
+    assertEquals(gaveUp, false, `${gapMs} ms apart`);
+    assertEquals(collectEvents("rejoinImpossible", node, respond), [], `${gapMs} ms apart`);
+  }
+});
+
 Deno.test("a node reports a duplicate id only if another process's requests repeatedly supersede it", () => {
   const detectDuplicates = (admissionOf: (attempt: number, ownRounds: number[]) => number, uptimeMs = 0) => {
     const node = new RejoinFixture("damaged");
