@@ -15,8 +15,12 @@ const SPARE_BYTES = 512;
  * digits in place, and does not double its buffer for the few bytes after a large value.
  */
 export class JsonWriter {
-  #buffer = new Uint8Array();
+  #buffer: Uint8Array<ArrayBuffer>;
   #length = 0;
+
+  constructor(initialBytes = 0) {
+    this.#buffer = new Uint8Array(initialBytes);
+  }
 
   /** The number of bytes written. */
   get length(): number {
