@@ -1,5 +1,6 @@
 import { assertEquals } from "@std/assert";
-import { JsonWriter } from "../../src/formats/mod.ts";
+import { encodeV8, runToEnd } from "../../src/encodings/mod.ts";
+import { formatWithValue, JsonWriter } from "../../src/formats/mod.ts";
 import { bytesToJson } from "../../src/text/mod.ts";
 import fc from "../support/fast_check.ts";
 
@@ -29,4 +30,15 @@ Deno.test("text stays whole wherever the buffer has to grow", async () => {
     const texts = pieces.map(([text, count]) => text.repeat(count));
     assertEquals(toText(texts.reduce((writer, text) => writer.text(text), new JsonWriter())), texts.join(""));
   }));
+});
+
+Deno.test("a conversion that is paused keeps its text while another runs", () => {
+  const format = (id: number, json: unknown) =>
+    formatWithValue({ id }, { encoding: "v8", value: encodeV8(json) });
+  const json = Array.from({ length: 50_000 }, (_, i) => i);
+  runToEnd(format(0, 0));
+  const paused = format(1, json);
+  assertEquals(paused.next().done, false);
+  assertEquals(runToEnd(format(2, 0)), '{"id":2,"json":0}');
+  assertEquals(runToEnd(paused), JSON.stringify({ id: 1, json }));
 });
