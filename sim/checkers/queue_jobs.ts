@@ -96,9 +96,10 @@ export class JobsModel {
       const found = findMessage(store, job.id);
       if (found === undefined) return void this.gone.push(job);
       [job.before, job.now] = [job.now, found];
-      // A claim can lapse, and an earlier lapse be withdrawn, in one entry.
+      // A claim can lapse or a delay end, and an earlier lapse be withdrawn, in one entry.
       const mayHaveLapsed = job.before.claim > 0 && found.attempts > job.before.attempts;
-      const mayBeSuspect = found.isSuspect || (mayHaveLapsed && job.before.lapseCount + 1 >= SUSPECT_LAPSES);
+      const mayBeSuspect = found.isSuspect || (job.before.state === "delayed" && job.before.isSuspect) ||
+        (mayHaveLapsed && job.before.lapseCount + 1 >= SUSPECT_LAPSES);
       job.waitsAsSuspect = found.state === "ready" && (job.waitsAsSuspect || mayBeSuspect);
       job.mayStartLate &&= found.state === "ready";
       if (found.state === "failed" || (found.claim > 0 && job.until === "started")) job.deduplicationId = "";
