@@ -214,6 +214,7 @@ export interface PeerRejoinState extends
    * that peer knows it.
    */
   readonly senderIncarnation: number;
+  /** When this response arrived. It may have been sent much earlier. */
   readonly receivedMs: number;
 }
 

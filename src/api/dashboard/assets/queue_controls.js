@@ -156,7 +156,7 @@ function settingsButton(app, queue, settings) {
     return "The settings are saved.";
   };
   /** @param {string} label @param {string} name @param {object} props @param {string} [hint] */
-  const input = (label, name, props = { placeholder: tenant ? "As for each tenant" : "No limit" }, hint) =>
+  const input = (label, name, props = { placeholder: tenant ? "Queue's default" : "No limit" }, hint) =>
     field(
       label,
       { name, type: "number", min: 1, max: MAX_COUNT, defaultValue: initial[name], ...props },
