@@ -40,6 +40,8 @@ export class Purges {
   readonly #entries: QueueEntries;
   #counts: StateCounts | undefined;
   #hasChanged = false;
+  /** Kept because a sweep reads it for every message, and building it costs more than the read. */
+  #wholeQueueKey: Uint8Array | undefined;
 
   constructor(entries: QueueEntries) {
     this.#entries = entries;
@@ -60,12 +62,11 @@ export class Purges {
   findVersion(state: QueueState, { tenant, group }: Scope = WHOLE_QUEUE): number {
     if (!this.hasAny) return 0;
     const entries = this.#entries;
-    const find = (tenant: Uint8Array, group: Uint8Array) =>
-      entries.read(entries.keys.purge(tenant, group), PURGE_PROGRESS)?.[state] ?? 0;
+    const find = (key: Uint8Array) => entries.read(key, PURGE_PROGRESS)?.[state] ?? 0;
     return Math.max(
-      find(EMPTY, EMPTY),
-      tenant.length && find(tenant, EMPTY),
-      group.length && find(tenant, group),
+      find(this.#wholeQueueKey ??= entries.keys.purge(EMPTY, EMPTY)),
+      tenant.length && find(entries.keys.purge(tenant, EMPTY)),
+      group.length && find(entries.keys.purge(tenant, group)),
     );
   }
 

@@ -83,10 +83,7 @@ function deleteSome(queue: StoredQueue, limit: number): number {
   const state = DELETION_ORDER.find((each) => progress[each] > 0) ?? "ready";
   const range = continueRange(findRange(keys, keys.parseNames(key), state), progress.start, false);
   const found = purges.counts[state] > 0 ? entries.first(range, limit).map(({ key }) => key.slice()) : [];
-  for (const key of found) {
-    const location = queue.findStored(QueueKeys.parseId(key));
-    if (location !== undefined && !queue.has(location)) queue.delete(location);
-  }
+  for (const key of found) queue.deleteIfPurged(QueueKeys.parseId(key));
   if (found.length === limit) progress.start = nextKey(found.at(-1)!);
   else Object.assign(progress, { [state]: 0, start: EMPTY });
   if (sumCounts(progress) > 0) entries.write(key, PURGE_PROGRESS, progress);
