@@ -21,7 +21,7 @@ export const SELECTIONS: Readonly<Record<string, Selection>> = {
     ]],
     ["Failover, with the same election timeout", "etcd", ["recovery", "Failover", "tuned etcd"]],
     ["Memory of an idle node", "etcd", ["native", "Idle RSS"]],
-    ["Jobs processed per second, 10 at a time", "BullMQ", [
+    ["Jobs per second on three nodes, 10 at a time", "BullMQ", [
       "queues",
       "3 nodes: process, concurrency 10",
       "BullMQ, always",
