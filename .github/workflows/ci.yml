@@ -44,9 +44,9 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 26
-      - run: npx --yes deno@2.9.6 task build
-      - run: npx --yes deno@2.9.6 task demo
-      - run: npx --yes deno@2.9.6 test
-      - run: npx --yes deno@2.9.6 test --allow-all --doc src/testing/test_cluster.ts
-      - run: npx --yes deno@2.9.6 task test
+      - run: npx --yes deno@2.9.10 task build
+      - run: npx --yes deno@2.9.10 task demo
+      - run: npx --yes deno@2.9.10 test
+      - run: npx --yes deno@2.9.10 test --allow-all --doc src/testing/test_cluster.ts
+      - run: npx --yes deno@2.9.10 task test
         if: runner.os != 'Windows'

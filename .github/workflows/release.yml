@@ -8,7 +8,7 @@ permissions:
   contents: read
 
 env:
-  DENO_VERSION: 2.9.6
+  DENO_VERSION: 2.9.10
 
 jobs:
   ci:

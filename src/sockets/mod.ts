@@ -137,7 +137,7 @@ export function warnMissingInternal(internal: string, consequence: string): void
   if (warned.has(internal)) return;
   warned.add(internal);
   Reflect.get(globalThis, "process").emitWarning(
-    `drafty: this Deno version lacks the internal ${internal}, so ${consequence}; use Deno 2.9.6`,
+    `drafty: this Deno version lacks the internal ${internal}, so ${consequence}; use Deno 2.9.10`,
     { code: "WARN_DENO_INTERNALS" },
   );
 }
