@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { LEVEL_0_3_0 } from "../../packraft/mod.ts";
+import { LEVEL } from "../../packraft/mod.ts";
 import { type CallOptions, type Client, ClientError, createClient } from "../../src/client/mod.ts";
 import { labelCall } from "../checkers/order_checker.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -63,7 +63,7 @@ export class PipeliningClient {
   #maybeConnect(): void {
     const { servers, clusterUid } = this.#world.clientConfiguration();
     const configuration = JSON.stringify({ servers, clusterUid });
-    const hasLevel = this.#world.checker.featureLevel >= LEVEL_0_3_0;
+    const hasLevel = this.#world.checker.featureLevel >= LEVEL.orderedWrites;
     if (configuration === this.#current?.configuration || clusterUid === "" || !hasLevel) return;
     void this.#current?.client.close();
     const options = {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { LEVEL_0_3_0 } from "../../packraft/mod.ts";
+import { LEVEL } from "../../packraft/mod.ts";
 import { FailedPreconditionError, pause, runtimePlatform, TimeoutError } from "../client/mod.ts";
 import { formatDuration } from "../text/mod.ts";
 import {
@@ -177,7 +177,7 @@ function createPlan({ reports }: ClusterView, lastIndex: number): ResumePlan {
   }));
   const complete = nodes.filter((node) => node.lastIndex === lastIndex && node.directory !== "damaged");
   const skipsVersions = reports.some(({ node, machine, configuration: { levels = [] } }) =>
-    complete.some((one) => one.node === node) && !machine && levels.length >= LEVEL_0_3_0
+    complete.some((one) => one.node === node) && !machine && levels.length >= LEVEL.timestampDetails
   );
   return {
     lastIndex,

@@ -17,7 +17,7 @@ import {
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
-  LEVEL_0_3_0,
+  LEVEL,
   LOCK_DATABASE,
   QUEUE_DATABASE,
   STORE_QUERIES,
@@ -319,7 +319,7 @@ export class KeyValueMachine implements StateMachine {
   observeTimestamp(index: number, stamp: Timestamp | undefined, before: LoggedTime): void {
     const state = this.#state;
     state.latestTimeMs = 0;
-    if (stamp === undefined || state.featureLevel < LEVEL_0_3_0) return;
+    if (stamp === undefined || state.featureLevel < LEVEL.timestampDetails) return;
     state.latestTimeMs = stamp.timeMs + (stamp.uncertaintyMs ?? 0);
     if (!stamp.isResumed) return;
     this.#historyWatches.recheckAhead(this.versionAt(index - 1));

@@ -3,7 +3,7 @@
  * each, all that the store reports must agree with a plain list of the jobs.
  */
 import { assert, assertEquals } from "@std/assert";
-import { LEVEL_0_3_0, SUSPECT_LAPSES } from "../../packraft/mod.ts";
+import { LEVEL, SUSPECT_LAPSES } from "../../packraft/mod.ts";
 import {
   decodeControls,
   encodeConfiguration,
@@ -70,7 +70,7 @@ class Run {
   async step(): Promise<void> {
     const { store } = this;
     const { queue } = store;
-    const isOld = this.featureLevel < LEVEL_0_3_0;
+    const isOld = this.featureLevel < LEVEL.tenants;
     const [tenant, group] = [isOld ? undefined : this.#pick(TENANTS), this.#pick(GROUPS)];
     const scope = tenant === undefined ? queue : queue.forTenant(tenant);
     const limit = () => this.#pick([null, null, 1, 3]);
@@ -200,7 +200,7 @@ class Run {
       const job = this.#jobs.find(({ id }) => id === formatMessageId(claimed[0]!.record.id));
       assert(job && canStart(job, this.#jobs, held), `started ${JSON.stringify(job)}`);
     }
-    if (claimed.length > 0 || store.hasSweep || this.featureLevel < LEVEL_0_3_0) return;
+    if (claimed.length > 0 || store.hasSweep || this.featureLevel < LEVEL.suspectBypass) return;
     // A limit that time has lifted takes effect with the expiry of its key.
     if (store.machine.nextDeadline !== undefined && store.machine.nextDeadline.elapsedMs <= store.timeMs) {
       return;
@@ -241,7 +241,7 @@ for (let seed = 1; seed <= Number(Deno.args[0] ?? 4); seed++) {
   slowTest(`a queue agrees with a list of its jobs on random commands, seed ${seed}`, async () => {
     const run = new Run(seed);
     for (let count = 0; count < 400; count++) {
-      if (count === 80) run.featureLevel = LEVEL_0_3_0;
+      if (count === 80) run.featureLevel = LEVEL.tenants;
       await run.step();
     }
     await run.clear();

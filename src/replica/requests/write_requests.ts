@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type ClientResponse, type Entry, LEVEL_0_3_0 } from "../../../packraft/mod.ts";
+import { type ClientResponse, type Entry, LEVEL } from "../../../packraft/mod.ts";
 import type { WriteResult } from "../../state_machine/mod.ts";
 import type { Accepted } from "../../raft/mod.ts";
 import { requireRequestHandler, type Write } from "./request_context.ts";
@@ -80,7 +80,8 @@ export class WriteRequests<Requester> {
    */
   get #keepsOrder(): boolean {
     const { store, raft } = this.#state;
-    return store.nativeRequests !== undefined && (raft.configuration.levels?.length ?? 0) >= LEVEL_0_3_0;
+    return store.nativeRequests !== undefined &&
+      (raft.configuration.levels?.length ?? 0) >= LEVEL.orderedWrites;
   }
 
   propose(): void {

@@ -1,6 +1,6 @@
 /** When a leader logs a write as ordered, which older builds cannot decode. */
 import { assertEquals } from "@std/assert";
-import { FEATURE_LEVELS, LEVEL_0_3_0 } from "../../../packraft/mod.ts";
+import { FEATURE_LEVELS, LEVEL } from "../../../packraft/mod.ts";
 import { Fixture } from "../../support/replica/fixture.ts";
 import { acknowledgement } from "../../support/replica/options.ts";
 
@@ -37,7 +37,7 @@ function commit(
 }
 
 Deno.test("a leader enforces the order from the moment that it has logged the feature level", () => {
-  const fixture = createLeader(LEVEL_0_3_0);
+  const fixture = createLeader(LEVEL.orderedWrites);
   assertEquals(commit(fixture, PUT, 4, 3), "outOfOrder notDone");
   assertEquals(commit(fixture, PUTS, 2, 1), "outOfOrder notDone");
   assertEquals(commit(fixture, SUBMIT, 1, 0), "SubmitResponse");
@@ -46,15 +46,15 @@ Deno.test("a leader enforces the order from the moment that it has logged the fe
 });
 
 Deno.test("a leader ignores the order below the feature level", () => {
-  assertEquals(commit(createLeader(LEVEL_0_3_0 - 1), PUT, 2, 1), "PutResponse");
+  assertEquals(commit(createLeader(LEVEL.orderedWrites - 1), PUT, 2, 1), "PutResponse");
 });
 
 Deno.test("a leader ignores the order if the feature levels are those of a custom state machine", () => {
-  const fixture = createLeader(LEVEL_0_3_0);
+  const fixture = createLeader(LEVEL.orderedWrites);
   Object.assign(fixture.replica.store, { nativeRequests: undefined });
   assertEquals(commit(fixture, SUBMIT, 2, 1), "SubmitResponse");
 });
 
 Deno.test("a write cannot follow itself", () => {
-  assertEquals(commit(createLeader(LEVEL_0_3_0), PUT, 2, 2), "badRequest notDone");
+  assertEquals(commit(createLeader(LEVEL.orderedWrites), PUT, 2, 2), "badRequest notDone");
 });
