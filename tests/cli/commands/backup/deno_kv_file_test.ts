@@ -1,5 +1,9 @@
-import { assertEquals, assertRejects } from "@std/assert";
-import { readDenoKvEntries } from "../../../../src/cli/commands/backup/deno_kv_file.ts";
+import { assertEquals, assertGreater, assertRejects } from "@std/assert";
+import {
+  readDenoKvEntries,
+  readDenoKvMessages,
+  readDenoKvVersion,
+} from "../../../../src/cli/commands/backup/deno_kv_file.ts";
 import { UsageError } from "../../../../src/cli/errors.ts";
 import { IoError } from "../../../../src/cli/terminal/io.ts";
 import { permitted } from "../../../support/cli/capture.ts";
@@ -8,7 +12,7 @@ const { isAllowed, named } = await permitted("read", "write");
 
 /** Populates a real Deno KV file and returns the entries that an import reads from it. */
 async function roundTrip(fill: (kv: Deno.Kv) => Promise<void>) {
-  const folder = Deno.makeTempDirSync({ prefix: "drafty-test-" });
+  const folder = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "drafty-test-" }));
   try {
     {
       using kv = await Deno.openKv(`${folder}/old.sqlite`);
@@ -43,6 +47,29 @@ Deno.test({
     });
     assertEquals(entries.map(({ value }) => value.encoding), ["v8", "v8"]);
     assertEquals(new TextDecoder().decode(entries[0]?.value.value).includes("too late"), true);
+  },
+});
+
+Deno.test({
+  name: named("a file that is in use is read through a symbolic link to it or to its folder"),
+  ignore: !isAllowed,
+  async fn() {
+    const folder = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "drafty-test-" }));
+    try {
+      Deno.mkdirSync(`${folder}/release`);
+      // While it is open, the writes are only in the WAL file, which is beside the link's target.
+      using kv = await Deno.openKv(`${folder}/release/kv.db`);
+      await kv.atomic().set(["a"], 1).enqueue("job", { delay: 60_000 }).commit();
+      Deno.symlinkSync("release", `${folder}/current`);
+      Deno.symlinkSync("release/kv.db", `${folder}/link.db`);
+      for (const path of [`${folder}/current/kv.db`, `${folder}/link.db`]) {
+        assertEquals((await Array.fromAsync(readDenoKvEntries(path))).length, 1);
+        assertEquals((await Array.fromAsync(readDenoKvMessages(path))).length, 1);
+        assertGreater(await readDenoKvVersion(path) ?? 0, 0);
+      }
+    } finally {
+      Deno.removeSync(folder, { recursive: true });
+    }
   },
 });
 
