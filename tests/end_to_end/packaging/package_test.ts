@@ -1,7 +1,10 @@
 /**
  * Checks the package that `deno publish` would create: its contents, explicit types and documented exports.
  */
-import { assertEquals } from "@std/assert";
+import { globSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { assertEquals, assertGreater } from "@std/assert";
+import config from "../../../deno.json" with { type: "json" };
 import { testOnProcesses } from "../../support/registration.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/package.golden" with { type: "text" };
@@ -9,30 +12,47 @@ import expected from "./testdata/package.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 const ROOT = new URL("../../../", import.meta.url);
 
-testOnProcesses("the package can be published and excludes tests and tools", async () => {
-  const { success, output } = await deno("publish", "--dry-run", "--allow-dirty", "--no-check");
-  assertEquals([success, output.match(/^(error|warning).*/gm)], [true, null], output);
-  const paths = [...output.matchAll(/file:\/\/(\S+)/g)].map(([, path = ""]) =>
-    path.slice(ROOT.pathname.length)
+// `deno publish --dry-run` would download the JSR client, so these two tests make its checks offline.
+testOnProcesses("the package has every module that it imports, and no tests or tools", async () => {
+  const paths = globSync(config.publish.include.flatMap((pattern) => [pattern, `${pattern}/**`]), {
+    cwd: fileURLToPath(ROOT),
+  });
+  const entries = [...Object.values(config.exports), "./drafty.ts"];
+  const importAll = entries.map((path) => `import "${new URL(path, ROOT)}";`).join("");
+  const graph = await deno(
+    "info",
+    "--quiet",
+    "--json",
+    `data:text/javascript,${encodeURIComponent(importAll)}`,
   );
-  const tops = new Set(paths.map((path) => path.replace(/\/.*/, "/")));
+  const published = new Set(paths.map((path) => new URL(path, ROOT).href));
+  const modules: { specifier: string; error?: string }[] = JSON.parse(graph.output).modules;
+  const isAvailable = (specifier: string) => published.has(specifier) || /^(data|node|npm):/.test(specifier);
+  assertEquals(modules.filter(({ specifier, error }) => error !== undefined || !isAvailable(specifier)), []);
+  assertGreater(modules.length, entries.length + 1);
+  const tops = new Set(paths.map((path) => path.replace(/\/.*/, "")));
   assertEquals([...tops].toSorted(), [
     "CHANGELOG.md",
     "LICENSE",
     "README.md",
-    "deno.json",
     "drafty.ts",
     "mod.ts",
     "node.ts",
-    "packraft/",
-    "src/",
+    "packraft",
+    "src",
     "testing.ts",
-    "types/",
+    "types",
   ]);
 });
 
+testOnProcesses("the exports have no slow types, which JSR rejects", async () => {
+  const onlyThatRule = ["--rules-tags=", "--rules-include=no-slow-types"];
+  const { success, output } = await deno("lint", ...onlyThatRule, ...Object.values(config.exports));
+  assertEquals(success, true, output);
+});
+
 testOnProcesses("every export is documented", async () => {
-  const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
+  const { exports } = config;
   // Lint entry points separately, or one could supply a type that another fails to export. The exception is
   // the client, which nodes and test clusters return and which the recipes take.
   for (const path of Object.values<string>(exports)) {
@@ -63,7 +83,7 @@ function formatWithMembers({ name, declarations }: DocumentedSymbol): string {
 testOnProcesses(
   "exports change only deliberately, and a name means the same in every entry point",
   async () => {
-    const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
+    const { exports } = config;
     const files = new Map<string, string>();
     for (const [entry, path] of Object.entries<string>(exports)) {
       const { output } = await deno("doc", "--quiet", "--json", path);
