@@ -32,7 +32,7 @@ let installed: Promise<string> | undefined;
 
 /** Installs the npm client, unstorage and Hono once. */
 function npmFolder(): Promise<string> {
-  return installed ??= installNpmClient(temporaryFolder(), "unstorage@1.17.6", "hono@5.0.9");
+  return installed ??= installNpmClient(temporaryFolder(), "unstorage@1.17.6", "hono@5.0.10");
 }
 
 function temporaryFolder(): string {
