@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { printable } from "./printable.ts";
 
 /** The party or component responsible for an error. */
 export type Fault =
@@ -30,6 +31,11 @@ export abstract class DraftyError extends Error {
   abstract readonly code: string;
   /** The responsible party. */
   abstract readonly fault: Fault;
+
+  /** Escapes the unprintable characters in `message`, which may quote any name. */
+  constructor(message: string, options?: ErrorOptions) {
+    super(printable(message), options);
+  }
 }
 
 shareAcrossCopies({ DraftyError });

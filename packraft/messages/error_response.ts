@@ -3,7 +3,9 @@
  *
  * @module
  */
+import { truncateUtf8 } from "../bytes/truncate.ts";
 import { MAX_ERROR_REASON_BYTES, MAX_ERROR_TEXT_BYTES } from "../limits.ts";
+import { printable } from "../printable.ts";
 import { oneOf, record, type RecordSchema, type Schema, text, varint } from "../schema.ts";
 
 /** The request failed. `outcome` indicates whether it may still have taken effect. */
@@ -76,3 +78,18 @@ export const ERROR_FIELDS: {
 
 /** Schema for {@linkcode ErrorResponse}. */
 export const ERROR_RESPONSE: RecordSchema<Omit<ErrorResponse, "type">> = record(ERROR_FIELDS);
+
+/**
+ * Creates an {@linkcode ErrorResponse}, by default for a request that took no effect. `message` may quote any
+ * name, so it is escaped, and cut to what the schema can encode.
+ */
+export function createErrorResponse(
+  code: ErrorResponse["code"],
+  message: string,
+  { outcome = "notDone", retryAfterMs = 0, reason = "" }: Partial<
+    Pick<ErrorResponse, "outcome" | "retryAfterMs" | "reason">
+  > = {},
+): ErrorResponse {
+  const line = truncateUtf8(printable(message.slice(0, MAX_ERROR_TEXT_BYTES)), MAX_ERROR_TEXT_BYTES);
+  return { type: "ErrorResponse", code, outcome, retryAfterMs, message: line, reason };
+}

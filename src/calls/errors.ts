@@ -3,7 +3,13 @@
  *
  * @module
  */
-import { DraftyError, type ErrorResponse, type Fault, shareAcrossCopies } from "../../packraft/mod.ts";
+import {
+  DraftyError,
+  type ErrorResponse,
+  type Fault,
+  printable,
+  shareAcrossCopies,
+} from "../../packraft/mod.ts";
 
 /** The values of `ClientError.code`. */
 export type ClientErrorCode =
@@ -95,7 +101,7 @@ export abstract class ClientError extends DraftyError {
   operation: string | undefined;
   readonly #parts: MessageParts;
 
-  /** `message` must be a single line. */
+  /** Unprintable characters in `message` are escaped, so it is a single line. */
   constructor(message: string | MessageParts, reason: string = "") {
     const parts = toParts(message);
     super(formatMessage(parts));
@@ -114,7 +120,7 @@ export abstract class ClientError extends DraftyError {
    * users do not know its source code.
    */
   get detail(): string {
-    return formatMessage(this.#parts);
+    return printable(formatMessage(this.#parts));
   }
 }
 

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { printable } from "../../packraft/mod.ts";
 import { ClaimLostError, ClientError, LeaseLostError } from "../calls/mod.ts";
 import { interruptible } from "./interruptible.ts";
 import type { TimeSlice } from "./store/time_slice.ts";
@@ -35,7 +36,7 @@ export interface BackgroundCall {
 
 /** Names a call in the log, as in `listen("mail")`. */
 export function formatCall({ operation, name }: BackgroundCall): string {
-  return `${operation}(${typeof name === "string" ? JSON.stringify(name) : ""})`;
+  return `${operation}(${typeof name === "string" ? printable(JSON.stringify(name)) : ""})`;
 }
 
 /**

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { printable } from "../../packraft/mod.ts";
 import { formatFieldPath } from "./field_path.ts";
 import { isU64 } from "./u64.ts";
 import { ERROR_CLASS_TAGS } from "./v8_tags.ts";
@@ -188,7 +189,7 @@ class Copier {
   }
 
   #reject(problem: string): never {
-    throw new TypeError(`${formatFieldPath(this.#path)} is ${problem}`);
+    throw new TypeError(printable(`${formatFieldPath(this.#path)} is ${problem}`));
   }
 }
 

@@ -13,7 +13,15 @@
  *
  * @module
  */
-import { ByteReader, ByteWriter, type ClientResponse, text } from "../../packraft/mod.ts";
+import {
+  ByteReader,
+  ByteWriter,
+  type ClientResponse,
+  createErrorResponse,
+  printable,
+  text,
+  truncateUtf8,
+} from "../../packraft/mod.ts";
 import { formatSize } from "../text/mod.ts";
 
 /**
@@ -52,6 +60,8 @@ const STORE_FULL = 0, QUEUE_FULL = 1, TENANT_FULL = 2;
  */
 const MAX_NAME_LENGTH = 100;
 const NAME = text({ max: 3 * MAX_NAME_LENGTH });
+/** The longest escaped name in a message. Three of them leave room for the advice that follows. */
+const MAX_QUOTED_BYTES = 250;
 
 /**
  * The number of bytes that one entry counts towards the storage quota.
@@ -123,19 +133,18 @@ export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined
     : kind === QUEUE_FULL
     ? ["queueFull", formatQueueFull]
     : ["tenantFull", formatTenantFull];
-  return {
-    type: "ErrorResponse",
-    code: "quotaExceeded",
-    outcome: "notDone",
-    retryAfterMs: 0,
-    message: format(reader),
-    reason,
-  };
+  return createErrorResponse("quotaExceeded", format(reader), { reason });
+}
+
+function readQuotedName(reader: ByteReader): string {
+  const quoted = printable(JSON.stringify(NAME.read(reader)));
+  const start = truncateUtf8(quoted, MAX_QUOTED_BYTES);
+  return start === quoted ? quoted : `${start}…`;
 }
 
 function readQueueName(reader: ByteReader): string {
-  const database = NAME.read(reader);
-  return JSON.stringify(NAME.read(reader)) + (database && ` in database ${JSON.stringify(database)}`);
+  const database = readQuotedName(reader);
+  return readQuotedName(reader) + (database === '""' ? "" : ` in database ${database}`);
 }
 
 function formatQueueFull(reader: ByteReader): string {
@@ -153,9 +162,7 @@ function formatTenantFull(reader: ByteReader): string {
   const addedCount = reader.varint();
   const maxCount = reader.varint();
   const queue = readQueueName(reader);
-  return `tenant ${
-    JSON.stringify(NAME.read(reader))
-  } of queue ${queue} is full: it has ${count} jobs and the ` +
+  return `tenant ${readQuotedName(reader)} of queue ${queue} is full: it has ${count} jobs and the ` +
     `write adds ${addedCount}, limit ${maxCount}; let workers catch up, retry its failed jobs, or raise its limit ` +
     "(docs/guides/queues.md#tenants)";
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { encodePacket, type PackraftError } from "../../packraft/mod.ts";
+import { createErrorResponse, encodePacket, type PackraftError } from "../../packraft/mod.ts";
 import type { Connection } from "./connection.ts";
 
 /**
@@ -50,14 +50,7 @@ const RESPONSES: Partial<Record<NonNullable<PackraftError["detected"]>, readonly
   request: [encodePacket({
     family: "response",
     envelope: { transactionId: "" },
-    message: {
-      type: "ErrorResponse",
-      code: "badRequest",
-      outcome: "notDone",
-      retryAfterMs: 0,
-      reason: "wrongPort",
-      message: USE_CLIENT_PORT,
-    },
+    message: createErrorResponse("badRequest", USE_CLIENT_PORT, { reason: "wrongPort" }),
   })],
 };
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { printable } from "../../packraft/printable.ts";
 
 /** Throws on a misspelled option, as the client's methods do. Otherwise its default would silently apply. */
 export function checkOptionNames<Options extends object>(
@@ -12,5 +13,7 @@ export function checkOptionNames<Options extends object>(
 ): void {
   const unknownName = Object.keys(options).find((name) => !validNames.some((valid) => valid === name));
   if (unknownName === undefined) return;
-  throw new Error(`${operation}(): unknown option "${unknownName}"; valid options: ${validNames.join(", ")}`);
+  throw new Error(
+    `${operation}(): unknown option "${printable(unknownName)}"; valid options: ${validNames.join(", ")}`,
+  );
 }

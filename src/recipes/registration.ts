@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { printable } from "../../packraft/printable.ts";
 import { type Client, ClientClosedError, ClientError, type Lease } from "../client/public.ts";
 import type { Clock } from "./clock.ts";
 import { checkOptionNames } from "./options.ts";
@@ -32,6 +33,7 @@ export async function keepRegistered(
 ): Promise<void> {
   checkOptionNames("register", registration, ["key", "value", "signal", "ttlMs", "log"]);
   const { key, value, signal, ttlMs, log = console.error } = registration;
+  const report = (line: string) => log(printable(line));
   let lease: Lease | undefined;
   // Leases that were lost but may still have the key attached. They are not revoked right away, because that
   // would delete the key until it is put on the new lease.
@@ -49,16 +51,16 @@ export async function keepRegistered(
         }
         if ((await client.get(key, { signal }))?.leaseId !== lease.id) {
           await client.put(key, value, { lease, signal });
-          log(`registered ${key}`);
+          report(`registered ${key}`);
         } else if (problems.size > 0) {
-          log(`${key} is still registered`);
+          report(`${key} is still registered`);
         }
         lostLeases.length = 0; // the key is on the new lease, so the old ones can just expire
         problems.clear();
       } catch (error) {
         if (signal?.aborted || error instanceof ClientClosedError) return;
         if (!canRetry(error)) throw error;
-        if (!problems.has(error.code)) log(`cannot confirm ${key}, retrying: ${error.message}`);
+        if (!problems.has(error.code)) report(`cannot confirm ${key}, retrying: ${error.message}`);
         problems.add(error.code);
       }
       await clock.sleep(CHECK_INTERVAL_MS, signal);

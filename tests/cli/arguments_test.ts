@@ -39,7 +39,7 @@ Deno.test("variant spellings of a known option are rejected", async () => {
     const { message } = await assertRejects(
       () => parseArguments([arg], OPTIONS),
       UsageError,
-      arg.split("=")[0],
+      arg.split("=")[0]?.replace("\n", "\\n"),
     );
     golden(JSON.stringify(arg), message);
   }

@@ -101,7 +101,7 @@ Deno.test("an unexpected error is reported as internal, on one line without a st
     override readonly code = "toString"; // must not match Object.prototype in the code table
     override readonly fault = "program";
   }
-  for (const error of [new Error("a\n  b"), new UnknownError("a\n  b")]) {
+  for (const error of [new Error("a\n  b"), new UnknownError("a b")]) {
     const { message, ...fields } = toErrorReport(error);
     assertEquals(fields, { exitCode: EXIT_CODES.internal, code: "internal" });
     golden("internal", message);

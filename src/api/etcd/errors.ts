@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { printable } from "../../../packraft/mod.ts";
 import { ClientError } from "../../calls/mod.ts";
 import { HttpError } from "../../net/http/mod.ts";
 
@@ -78,7 +79,7 @@ export class GrpcError extends Error {
   readonly httpStatus: number;
 
   constructor(status: Status, message: string, source = "drafty") {
-    super((source && `${source}: `) + message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed());
+    super((source && `${source}: `) + printable(message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed()));
     this.status = status;
     [this.code, this.httpStatus] = STATUSES[status];
   }

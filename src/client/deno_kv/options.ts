@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { printable } from "../../../packraft/mod.ts";
 import { describeType, suggestOption } from "../../calls/mod.ts";
 
 /**
@@ -16,6 +17,8 @@ export function validateKvOptions(call: string, options: unknown, known: readonl
   }
   for (const name of Object.keys(options)) {
     const fix = known.includes(name) ? undefined : suggestOption(name, known);
-    if (fix !== undefined) throw new TypeError(`${call}: unknown option ${JSON.stringify(name)}; ${fix}`);
+    if (fix !== undefined) {
+      throw new TypeError(`${call}: unknown option ${printable(JSON.stringify(name))}; ${fix}`);
+    }
   }
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ByteWriter } from "../../../packraft/mod.ts";
+import { type ByteWriter, printable } from "../../../packraft/mod.ts";
 import type { Scheduler, Share, ShareHolder } from "../../runtime/mod.ts";
 import type { HttpCertificate } from "../mod.ts";
 
@@ -148,7 +148,7 @@ export function textResponse(status: number, text: string, headers: Fields = {})
   return {
     status,
     headers: { "content-type": "text/plain; charset=utf-8", "cache-control": "no-store", ...headers },
-    body: `${text}\n`,
+    body: `${printable(text)}\n`,
   };
 }
 

@@ -11,6 +11,7 @@
  * @module
  */
 import {
+  createErrorResponse,
   encodePacket,
   formatCertificateIdentity,
   isProposalMessage,
@@ -155,14 +156,8 @@ function rejectCertificate(
     `${connection.luid}: rejected ${address}: ${problem}`,
     { level: "warn", fields: { warning: "peer certificate", luid: connection.luid } },
   );
-  const message = {
-    type: "ErrorResponse",
-    code: "badRequest",
-    outcome: "notDone",
-    retryAfterMs: 0,
-    reason: "certificate",
-    message: `node ${node} rejected the connection to its peer port: ${problem}`,
-  } as const;
+  const text = `node ${node} rejected the connection to its peer port: ${problem}`;
+  const message = createErrorResponse("badRequest", text, { reason: "certificate" });
   connection.finish(encodePacket({ family: "response", envelope: { transactionId: "" }, message }));
 }
 

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import type { ClientResponse } from "../../../packraft/mod.ts";
-import { invalidCommand, truncateUtf8 } from "../../replica/mod.ts";
+import { type ClientResponse, truncateUtf8 } from "../../../packraft/mod.ts";
+import { invalidCommand } from "../../replica/mod.ts";
 import {
   CONSOLE_COMMANDS,
   type ConsoleCommand,

@@ -9,10 +9,11 @@ import {
   KEY_VALUE_NAME,
   type Membership,
   splitBatches,
+  truncateUtf8,
 } from "../../../packraft/mod.ts";
 import { decodeCommand, formatStoreCommand, isSingleWrite } from "../../kv/mod.ts";
 import { LoggedCommand } from "../../state_machine/mod.ts";
-import { type Replica, truncateUtf8 } from "../../replica/mod.ts";
+import { type Replica } from "../../replica/mod.ts";
 import { formatRequiredVersion, previewBytes } from "../log/message_format.ts";
 
 const MAX_ENTRIES = 1_000;

@@ -13,8 +13,9 @@ import {
   type PeerMessage,
   type RateReport,
   type TrafficReport,
+  truncateUtf8,
 } from "../../../packraft/mod.ts";
-import { type ReplicaEvent, truncateUtf8 } from "../../replica/mod.ts";
+import { type ReplicaEvent } from "../../replica/mod.ts";
 import { formatReplicaEvent } from "./message_format.ts";
 
 type Category = "heartbeats" | "entries" | "elections" | "snapshots" | "others";

@@ -8,7 +8,7 @@ import {
   type ClientResponse,
   type ClientResponseOf,
   countPutBytes,
-  MAX_ERROR_TEXT_BYTES,
+  createErrorResponse,
   MAX_NODE_ID,
   MAX_PUT_BYTES_PER_MESSAGE,
   MAX_RESULT_BYTES,
@@ -22,7 +22,6 @@ import {
   type WriteResult,
 } from "../../state_machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Rejected } from "../../raft/mod.ts";
-import { truncateUtf8 } from "./truncate.ts";
 import { nodeList } from "../../text/mod.ts";
 
 /** The suggested backoff for retryable errors. */
@@ -348,7 +347,7 @@ export function shuttingDown(outcome: Outcome): ClientResponse {
 
 /** Reports an exception from the state machine as a bad request. */
 export function stateMachineError(problem: unknown): ClientResponse {
-  return error("badRequest", "notDone", 0, truncateUtf8(formatThrown(problem), MAX_ERROR_TEXT_BYTES));
+  return error("badRequest", "notDone", 0, formatThrown(problem));
 }
 
 export function unwatchable(machine: string): ClientResponse {
@@ -393,5 +392,5 @@ function error(
   message: string,
   reason = "",
 ): ClientResponse {
-  return { type: "ErrorResponse", code, outcome, retryAfterMs, message, reason };
+  return createErrorResponse(code, message, { outcome, retryAfterMs, reason });
 }

@@ -7,6 +7,7 @@ import {
   type ClientRequest,
   type ClientResponse,
   countPutBytes,
+  createErrorResponse,
   type ErrorResponse,
 } from "../../../packraft/mod.ts";
 import type { Capacity, Share, ThrottledLog } from "../../runtime/mod.ts";
@@ -65,5 +66,5 @@ export function busy(message: string, reason = ""): ClientResponse {
 }
 
 export function createRejection(code: ErrorResponse["code"], message: string, reason = ""): ErrorResponse {
-  return { type: "ErrorResponse", code, outcome: "notDone", retryAfterMs: 0, message, reason };
+  return createErrorResponse(code, message, { reason });
 }

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { truncateUtf8 } from "../../../src/replica/requests/truncate.ts";
+import { truncateUtf8 } from "../../packraft/mod.ts";
 
 Deno.test("truncateUtf8() limits bytes without splitting a character", () => {
   assertEquals([truncateUtf8("abc", 3), truncateUtf8("abc", 2), truncateUtf8("!😀😀", 8)], [
