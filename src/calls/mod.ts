@@ -146,21 +146,25 @@ export {
   decodeControls,
   type Deduplication,
   DEDUPLICATION_ENDS,
-  encodeConfiguration,
   encodeGroup,
   encodeTenant,
-  encodeTenantConfiguration,
   type GroupInfo,
   type JobStats,
-  MAX_FAILED_RETENTION_MS,
-  MAX_QUEUE_LIMIT,
+  type TenantStats,
+} from "./queue_controls.ts";
+export {
+  encodeConfiguration,
+  encodeTenantConfiguration,
+  QUEUE_SETTINGS,
   type QueueConfiguration,
   type QueueSettings,
   type RateLimit,
+  type Setting,
+  type SettingValue,
+  TENANT_SETTINGS,
   type TenantConfiguration,
   type TenantSettings,
-  type TenantStats,
-} from "./queue_controls.ts";
+} from "./queue_settings.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
 export { isTransient, REJECTION_MESSAGES, toRejectedError } from "./rejections.ts";
 export { type QueueClock, WriteQueue } from "./session/write_queue.ts";

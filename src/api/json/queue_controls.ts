@@ -3,24 +3,18 @@
  *
  * @module
  */
-import { MAX_GROUP_BYTES, MAX_PRIORITY, MAX_QUEUE_DELAY_MS } from "../../../packraft/mod.ts";
+import { MAX_GROUP_BYTES, MAX_PRIORITY, snakeCase } from "../../../packraft/mod.ts";
 import {
   checkedDelayMs,
   DEDUPLICATION_ENDS,
   encodeConfiguration,
   encodeTenantConfiguration,
-  MAX_FAILED_RETENTION_MS,
-  MAX_QUEUE_LIMIT,
-  type RateLimit,
+  QUEUE_SETTINGS,
+  type Setting,
+  type SettingValue,
+  TENANT_SETTINGS,
 } from "../../calls/mod.ts";
-import {
-  groupToJson,
-  jsonExcerpt,
-  type JsonObject,
-  settingsToJson,
-  tenantSettingsToJson,
-  UsageError,
-} from "../../formats/mod.ts";
+import { groupToJson, jsonExcerpt, type JsonObject, settingsToJson, UsageError } from "../../formats/mod.ts";
 import { jsonContent, jsonReply, type Operation } from "./operation.ts";
 import { narrowToTenant, openQueueCalls, parseBody, QUEUE_WRITE } from "./queue_requests.ts";
 import { requireInteger } from "./request.ts";
@@ -60,25 +54,8 @@ export const CONTROL_FIELDS = {
     "Adds nothing while a job with this id has not started, or has not finished.",
   ),
 };
-const LIMIT = upTo(MAX_QUEUE_LIMIT);
-const RATE_LIMIT = nullable(object({ max: LIMIT, window_ms: upTo(MAX_QUEUE_DELAY_MS) }));
-const SETTINGS = {
-  concurrency: described(nullable(LIMIT), "The most jobs that are claimed at a time. Default: no limit."),
-  group_concurrency: described(nullable(LIMIT), "The same for each group. Default: 1."),
-  rate_limit: described(RATE_LIMIT, "At most max jobs start in any period of window_ms. Default: no limit."),
-  failed_retention_ms: described(
-    nullable(upTo(MAX_FAILED_RETENTION_MS)),
-    "How long a failed job is kept. Default: until it is retried or deleted, or 14 days in Deno KV's queue.",
-  ),
-  tenant_concurrency: described(nullable(LIMIT), "The concurrency of each tenant that has none of its own."),
-  tenant_rate_limit: described(RATE_LIMIT, "The same for rate_limit."),
-  tenant_max_jobs: described(nullable(LIMIT), "The same for max_jobs."),
-};
-const TENANT_SETTINGS = {
-  concurrency: nullable(LIMIT),
-  rate_limit: RATE_LIMIT,
-  max_jobs: described(nullable(LIMIT), "The most jobs that the tenant has, in all states together."),
-};
+const QUEUE_FIELDS = toSchemas(QUEUE_SETTINGS);
+const TENANT_FIELDS = toSchemas(TENANT_SETTINGS);
 const OK = jsonContent(object({ ok: BOOLEAN }));
 const WRITE = {
   ...QUEUE_WRITE,
@@ -96,9 +73,9 @@ export const QUEUE_CONTROL_OPERATIONS: readonly Operation[] = [
     id: "configureQueue",
     path: "/v1/queues/{queue}/configure",
     summary: "Change the settings that the body names, of a queue or a tenant. Null restores a default",
-    body: jsonContent(anyOf(object({}, SETTINGS), object({ tenant: TENANT }, TENANT_SETTINGS))),
+    body: jsonContent(anyOf(object({}, QUEUE_FIELDS), object({ tenant: TENANT }, TENANT_FIELDS))),
     async handle(request) {
-      const fields = ["tenant", ...Object.keys({ ...SETTINGS, ...TENANT_SETTINGS })];
+      const fields = ["tenant", ...Object.keys({ ...QUEUE_FIELDS, ...TENANT_FIELDS })];
       const { queue, changes } = await parseBody(request, fields, (json) => (
         { queue: narrowToTenant(openQueueCalls(request), json.tenant), changes: parseSettings(json) }
       ));
@@ -114,13 +91,17 @@ export const QUEUE_CONTROL_OPERATIONS: readonly Operation[] = [
     role: "read",
     parameters: ["queue", "db", "key_encoding", "tenant"],
     response: jsonContent(anyOf(
-      object({ ...SETTINGS, group_concurrency: LIMIT, is_paused: BOOLEAN }),
-      object({ ...TENANT_SETTINGS, is_paused: BOOLEAN }),
+      object({
+        ...QUEUE_FIELDS,
+        group_concurrency: upTo(QUEUE_SETTINGS.groupConcurrency.max),
+        is_paused: BOOLEAN,
+      }),
+      object({ ...TENANT_FIELDS, is_paused: BOOLEAN }),
     )),
     async handle(request) {
       const queue = openQueueCalls(request);
       if (queue.tenant.length === 0) return jsonReply(settingsToJson(await queue.settings()));
-      return jsonReply(tenantSettingsToJson((await queue.readTenant()).settings));
+      return jsonReply(settingsToJson((await queue.readTenant()).settings));
     },
   },
   {
@@ -175,39 +156,42 @@ function createPauseChange(name: "pause" | "resume", summary: string, fields: ob
   };
 }
 
-function parseSettings({ tenant, ...json }: JsonObject) {
-  const [owner, valid] = tenant === undefined ? ["queue", SETTINGS] : ["tenant", TENANT_SETTINGS];
-  const misplaced = Object.keys(json).find((name) => !(name in valid));
-  if (misplaced !== undefined) {
-    throw new UsageError(`a ${owner} has no ${misplaced}; its settings are ${Object.keys(valid).join(", ")}`);
-  }
-  const parse = (name: string, max = MAX_QUEUE_LIMIT) => {
-    const value = json[name];
-    return value === undefined || value === null ? value : requireInteger(name, value, max);
-  };
-  const shared = {
-    concurrency: parse("concurrency"),
-    rateLimit: parseRateLimit("rate_limit", json.rate_limit),
-  };
-  if (tenant !== undefined) return encodeTenantConfiguration({ ...shared, maxJobs: parse("max_jobs") });
-  return encodeConfiguration({
-    ...shared,
-    groupConcurrency: parse("group_concurrency"),
-    failedRetentionMs: parse("failed_retention_ms", MAX_FAILED_RETENTION_MS),
-    tenantConcurrency: parse("tenant_concurrency"),
-    tenantRateLimit: parseRateLimit("tenant_rate_limit", json.tenant_rate_limit),
-    tenantMaxJobs: parse("tenant_max_jobs"),
-  });
+/** Returns the schema of each setting, by its name in JSON. */
+function toSchemas(settings: Readonly<Record<string, Setting>>) {
+  return Object.fromEntries(
+    Object.entries(settings).map(([name, setting]) => {
+      const max = upTo(setting.max);
+      const schema = setting.unit === "rate" ? object({ max, window_ms: upTo(setting.maxWindowMs) }) : max;
+      const sentence = `${setting.description.replace(/^./, (letter) => letter.toUpperCase())}.`;
+      return [snakeCase(name), described(nullable(schema), sentence)];
+    }),
+  );
 }
 
-function parseRateLimit(name: string, json: unknown): RateLimit | null | undefined {
+function parseSettings({ tenant, ...json }: JsonObject) {
+  const [owner, settings, encode] = tenant === undefined
+    ? ["queue", QUEUE_SETTINGS, encodeConfiguration]
+    : ["tenant", TENANT_SETTINGS, encodeTenantConfiguration];
+  const valid = Object.keys(settings).map(snakeCase);
+  const misplaced = Object.keys(json).find((name) => !valid.includes(name));
+  if (misplaced !== undefined) {
+    throw new UsageError(`a ${owner} has no ${misplaced}; its settings are ${valid.join(", ")}`);
+  }
+  return encode(Object.fromEntries(
+    Object.entries(settings).map(([name, setting]) => [name, parseSetting(json, snakeCase(name), setting)]),
+  ));
+}
+
+function parseSetting(body: JsonObject, name: string, setting: Setting): SettingValue | undefined {
+  const json = body[name];
   if (json === undefined || json === null) return json;
+  if (setting.unit !== "rate") return requireInteger(name, json, setting.max);
   const { max, window_ms, ...others } = json as JsonObject;
   if (typeof json !== "object" || Object.keys(others).length > 0) {
     throw new UsageError(`${name} must be null or have only max and window_ms, got ${jsonExcerpt(json)}`);
   }
   return {
-    max: requireInteger(`${name}.max`, max, MAX_QUEUE_LIMIT),
-    windowMs: requireInteger(`${name}.window_ms`, window_ms, MAX_QUEUE_DELAY_MS),
+    max: requireInteger(`${name}.max`, max, setting.max),
+    windowMs: requireInteger(`${name}.window_ms`, window_ms, setting.maxWindowMs),
   };
 }

@@ -1,7 +1,7 @@
 /** During an incident, the dashboard says exactly what is wrong, what to do, and what an action will cause. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { MAX_QUEUE_DELAY_MS } from "../../../packraft/mod.ts";
-import { MAX_FAILED_RETENTION_MS, MAX_QUEUE_LIMIT } from "../../../src/calls/mod.ts";
+import { QUEUE_SETTINGS } from "../../../src/calls/mod.ts";
 import { clusterAdvice, nodeAdvice } from "../../../src/cli/hints.ts";
 import { connect } from "../../../src/client/mod.ts";
 import { ApiCluster } from "../../support/api/api_cluster.ts";
@@ -86,9 +86,9 @@ browserTest("a queue's settings are shown exactly, and limited in the form's uni
   assertEquals(await page.locator("dialog input:invalid").count(), 0);
   for (
     const [label, max] of Object.entries({
-      "Concurrency per group": MAX_QUEUE_LIMIT,
+      "Concurrency per group": QUEUE_SETTINGS.groupConcurrency.max,
       "Window in seconds": MAX_QUEUE_DELAY_MS / 1_000,
-      "Days to keep": MAX_FAILED_RETENTION_MS / DAY_MS,
+      "Days to keep": QUEUE_SETTINGS.failedRetentionMs.max / DAY_MS,
     })
   ) {
     await page.getByLabel(label).first().fill(`${max + 1}`);
@@ -96,7 +96,7 @@ browserTest("a queue's settings are shown exactly, and limited in the form's uni
     await page.getByLabel(label).first().fill(`${max}`);
   }
   await confirm(page, "Configure");
-  assertEquals((await queue.settings()).failedRetentionMs, MAX_FAILED_RETENTION_MS);
+  assertEquals((await queue.settings()).failedRetentionMs, QUEUE_SETTINGS.failedRetentionMs.max);
 });
 
 browserTest(

@@ -24,10 +24,6 @@ export const STATES = /** @type {State[]} */ (Object.keys(LABELS));
 const MAX_COUNT = 1_000_000_000;
 const MAX_WINDOW_SECONDS = 31_622_400;
 const MAX_RETENTION_DAYS = 36_525;
-const COUNT_SETTINGS = /** @type {const} */ (
-  ["concurrency", "group_concurrency", "max_jobs", "tenant_concurrency", "tenant_max_jobs"]
-);
-const RATE_SETTINGS = /** @type {const} */ (["rate_limit", "tenant_rate_limit"]);
 
 /** @param {QueueName} queue */
 export function formatName({ db, name }) {
@@ -143,16 +139,18 @@ function pauseButton(app, queue, { is_paused }) {
 function settingsButton(app, queue, settings) {
   const { tenant } = queue;
   const toText = (/** @type {number | null | undefined} */ value, unit = 1) => value ? `${value / unit}` : "";
-  /** @type {Record<string, string>} */
+  /** @type {Record<string, string>} The text that each field starts with. */
   const initial = { retention: toText(settings.failed_retention_ms, DAY_MS) };
-  for (const name of COUNT_SETTINGS) initial[name] = toText(settings[name]);
-  for (const name of RATE_SETTINGS) {
-    initial[`${name}.max`] = toText(settings[name]?.max);
-    initial[`${name}.window`] = toText(settings[name]?.window_ms ?? 1_000, 1_000);
+  for (const [name, value] of Object.entries(settings)) {
+    if (name.endsWith("rate_limit")) {
+      const limit = /** @type {Settings["rate_limit"]} */ (value);
+      initial[`${name}.max`] = toText(limit?.max);
+      initial[`${name}.window`] = toText(limit?.window_ms ?? 1_000, 1_000);
+    } else initial[name] = toText(Number(value));
   }
   /** @param {Record<string, string>} form */
   const run = async (form) => {
-    await post(queue, "configure", { tenant, ...await readChanges(queue, initial, form) });
+    await post(queue, "configure", { tenant, ...await readChanges(queue, settings, initial, form) });
     return "The settings are saved.";
   };
   /** @param {string} label @param {string} name @param {object} props @param {string} [hint] */
@@ -208,16 +206,18 @@ function settingsButton(app, queue, settings) {
 
 /**
  * Returns only the settings that were edited, so that what another operator has changed meanwhile stays.
- * @param {QueueName} queue @param {Record<string, string>} initial @param {Record<string, string>} form
+ * @param {QueueName} queue @param {Settings} settings
+ * @param {Record<string, string>} initial @param {Record<string, string>} form
  */
-async function readChanges(queue, initial, form) {
+async function readChanges(queue, settings, initial, form) {
   const isChanged = (/** @type {string} */ name) => name in form && form[name] !== initial[name];
   const toNumber = (/** @type {string} */ name, unit = 1) =>
     form[name] ? Math.round(Number(form[name]) * unit) : null;
   /** @type {Record<string, unknown>} */
-  const changes = Object.fromEntries(COUNT_SETTINGS.filter(isChanged).map((name) => [name, toNumber(name)]));
+  const changes = {};
   if (isChanged("retention")) changes.failed_retention_ms = toNumber("retention", DAY_MS);
-  for (const name of RATE_SETTINGS) {
+  for (const name of Object.keys(settings)) {
+    if (isChanged(name)) changes[name] = toNumber(name);
     const [maxField, windowField] = [`${name}.max`, `${name}.window`];
     if (!isChanged(maxField) && !isChanged(windowField)) continue;
     const stored = (await request(apiPath(queue, "settings", { tenant: queue.tenant })))[name];

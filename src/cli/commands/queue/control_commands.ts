@@ -3,22 +3,23 @@
  *
  * @module
  */
-import { MAX_LISTED_GROUPS, MAX_QUEUE_DELAY_MS } from "../../../../packraft/mod.ts";
+import { MAX_LISTED_GROUPS, MAX_QUEUE_DELAY_MS, snakeCase } from "../../../../packraft/mod.ts";
 import {
   checkedDatabase,
   createQueueCalls,
   findQueues,
-  MAX_FAILED_RETENTION_MS,
-  MAX_QUEUE_LIMIT,
+  QUEUE_SETTINGS,
   type QueueCalls,
-  type RateLimit,
+  type Setting,
+  type SettingValue,
+  TENANT_SETTINGS,
   type TenantStats,
 } from "../../../calls/mod.ts";
 import type { Queue, Tenant } from "../../../client/mod.ts";
 import { QUEUE_STATES } from "../../../encodings/mod.ts";
-import { groupToJson, settingsToJson, tenantSettingsToJson, tenantToJson } from "../../../formats/mod.ts";
+import { groupToJson, settingsToJson, tenantToJson } from "../../../formats/mod.ts";
 import { formatDuration } from "../../../text/mod.ts";
-import { flag, option, type Parser } from "../../arguments.ts";
+import { flag, type Option, option } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { nearest, suggestion, UsageError } from "../../errors.ts";
 import { printable } from "../../formats/render.ts";
@@ -35,7 +36,9 @@ export type QueueContext = ClientContext<{ db: typeof db }>;
 type TenantContext = ClientContext<{ db: typeof db; tenant: typeof tenant }>;
 /** The most names that are read to find the one that was meant. */
 const MAX_CANDIDATES = 1_000;
-const parseLimit = integer(1, MAX_QUEUE_LIMIT);
+/** The settings that have a flag. A tenant's `concurrency` and `rateLimit` share the queue's flags. */
+const SETTINGS = { ...QUEUE_SETTINGS, maxJobs: TENANT_SETTINGS.maxJobs };
+const PLACEHOLDERS = { jobs: "N", ms: "TIME", rate: "N/TIME" };
 
 const pause = defineClientCommand({
   name: "queue pause",
@@ -78,23 +81,10 @@ const configure = defineClientCommand({
   summary: "change the limits of a queue or a tenant, or how long failed jobs are kept",
   parameters: ["QUEUE"],
   options: {
-    concurrency: option("N", "the most jobs that run at a time (default: no limit)", orDefault(parseLimit)),
-    "group-concurrency": option("N", "the same for each group (default: 1)", orDefault(parseLimit)),
-    "rate-limit": option(
-      "N/TIME",
-      "the most jobs that start in any period (default: no limit)",
-      orDefault(parseRate),
+    ...Object.fromEntries(
+      Object.entries(SETTINGS).map(([name, each]) => [withoutUnit(name), toOption(each)]),
     ),
-    "failed-retention": option(
-      "TIME",
-      "delete jobs that failed this long ago (default: never, or 14d for Deno KV)",
-      orDefault(duration(1, MAX_FAILED_RETENTION_MS)),
-    ),
-    "tenant-concurrency": option("N", "--concurrency for each tenant", orDefault(parseLimit)),
-    "tenant-rate-limit": option("N/TIME", "--rate-limit for each tenant", orDefault(parseRate)),
-    "tenant-max-jobs": option("N", "--max-jobs for each tenant", orDefault(parseLimit)),
     tenant: option("NAME", "change this tenant's own --concurrency, --rate-limit or --max-jobs"),
-    "max-jobs": option("N", "the most jobs that the tenant has (default: no limit)", orDefault(parseLimit)),
     db,
   },
   details: `Changes only the settings that you name, for all workers together. The value default restores a
@@ -107,29 +97,20 @@ to the jobs that have already failed.`,
     "drafty queue configure hooks --tenant acme --concurrency 50",
   ],
   async run(context) {
-    const { args } = context;
-    const shared = { concurrency: args.concurrency?.value, rateLimit: args["rate-limit"]?.value };
-    const maxJobs = args["max-jobs"]?.value;
-    const queueOnly = {
-      groupConcurrency: args["group-concurrency"]?.value,
-      failedRetentionMs: args["failed-retention"]?.value,
-      tenantConcurrency: args["tenant-concurrency"]?.value,
-      tenantRateLimit: args["tenant-rate-limit"]?.value,
-      tenantMaxJobs: args["tenant-max-jobs"]?.value,
-    };
-    const isEmpty = (changes: object) => Object.values(changes).every((value) => value === undefined);
-    if (args.tenant === undefined && maxJobs !== undefined) {
-      throw new UsageError("--max-jobs requires --tenant; to limit each tenant, use --tenant-max-jobs");
-    }
-    if (args.tenant !== undefined && !isEmpty(queueOnly)) {
-      throw new UsageError(
-        "a tenant has only --concurrency, --rate-limit and --max-jobs; set the others without --tenant",
-      );
-    }
-    const changes = args.tenant === undefined ? { ...shared, ...queueOnly } : { ...shared, maxJobs };
-    if (isEmpty(changes)) {
+    const { tenant } = context.args;
+    const args = context.args as Record<string, { value: SettingValue } | undefined>;
+    const names = Object.keys(SETTINGS).filter((name) => args[withoutUnit(name)] !== undefined);
+    if (names.length === 0) {
       throw new UsageError("queue configure requires a setting to change; drafty queue settings shows them");
     }
+    if (names.some((name) => !(name in (tenant === undefined ? QUEUE_SETTINGS : TENANT_SETTINGS)))) {
+      throw new UsageError(
+        tenant === undefined
+          ? "--max-jobs requires --tenant; to limit each tenant, use --tenant-max-jobs"
+          : "a tenant has only --concurrency, --rate-limit and --max-jobs; set the others without --tenant",
+      );
+    }
+    const changes = Object.fromEntries(names.map((name) => [name, args[withoutUnit(name)]?.value]));
     await changeAnyName(context, () => openJobs(context).configure(changes));
     return await showSettings(context);
   },
@@ -274,51 +255,44 @@ async function describeUnusedTenant(context: TenantContext): Promise<string | un
     : `tenant ${tenant} had no jobs${await suggestion(tenant, names)}`;
 }
 
-/** Extends a parser with the word "default", whose value is null. */
-function orDefault<Value>(parse: Parser<Value>): Parser<{ readonly value: Value | null }> {
-  return (text, source) => ({ value: text === "default" ? null : parse(text, source) });
+/** A duration on the command line has its own unit, so `failedRetentionMs` is `--failed-retention`. */
+function withoutUnit(name: string): string {
+  return name.replace(/Ms$/, "");
 }
 
-function parseRate(text: string, source: string): RateLimit {
+/** Creates a setting's flag, which also accepts the word "default", whose value is null. */
+function toOption(setting: Setting): Option<{ readonly value: SettingValue }> {
+  return option(PLACEHOLDERS[setting.unit], setting.description, (text, source) => (
+    { value: text === "default" ? null : parseSetting(setting, text, source) }
+  ));
+}
+
+function parseSetting(setting: Setting, text: string, source: string): SettingValue {
+  const parseNumber = (setting.unit === "ms" ? duration : integer)(1, setting.max);
+  if (setting.unit !== "rate") return parseNumber(text, source);
   const [, max, window] = /^(\d+)\/(\d.*)$/.exec(text) ?? [];
   if (max === undefined || window === undefined) {
     rejectValue(text, source, "N/TIME, such as 100/1s, or default");
   }
-  return { max: parseLimit(max, source), windowMs: duration(1, MAX_QUEUE_DELAY_MS)(window, source) };
+  return { max: parseNumber(max, source), windowMs: duration(1, setting.maxWindowMs)(window, source) };
+}
+
+function formatSetting({ unit, whenNull }: Setting, value: SettingValue): string | undefined {
+  if (value === null) return whenNull;
+  if (typeof value === "object") return `${value.max}/${toDurationText(value.windowMs)}`;
+  return unit === "ms" ? toDurationText(value) : `${value}`;
 }
 
 async function showSettings(context: TenantContext): Promise<Result> {
   const settings = await openJobs(context).settings();
-  const formatRate = (limit: RateLimit | null) => limit && `${limit.max}/${toDurationText(limit.windowMs)}`;
-  const paused = settings.isPaused ? "yes" : "no";
-  const concurrency = settings.concurrency ?? "no limit";
-  const rateLimit = formatRate(settings.rateLimit) ?? "no limit";
-  if ("maxJobs" in settings) {
-    const fields = {
-      paused,
-      concurrency,
-      "rate limit": rateLimit,
-      "max jobs": settings.maxJobs ?? "no limit",
-    };
-    return { json: tenantSettingsToJson(settings), text: formatFields(fields) };
+  const { isPaused, ...rest } = settings;
+  const values: Record<string, SettingValue> = rest;
+  const fields: [string, string][] = [["paused", isPaused ? "yes" : "no"]];
+  for (const [name, setting] of Object.entries("maxJobs" in settings ? TENANT_SETTINGS : QUEUE_SETTINGS)) {
+    const text = formatSetting(setting, values[name] ?? null);
+    if (text !== undefined) fields.push([snakeCase(withoutUnit(name)).replaceAll("_", " "), text]);
   }
-  const { failedRetentionMs } = settings;
-  const text = formatFields({
-    paused,
-    concurrency,
-    "group concurrency": settings.groupConcurrency,
-    "rate limit": rateLimit,
-    "failed retention": failedRetentionMs ? toDurationText(failedRetentionMs) : "until retried or deleted",
-    "tenant concurrency": settings.tenantConcurrency,
-    "tenant rate limit": formatRate(settings.tenantRateLimit),
-    "tenant max jobs": settings.tenantMaxJobs,
-  });
-  return { json: settingsToJson(settings), text };
-}
-
-/** Formats a line for each field that is not null, with the values aligned. */
-function formatFields(fields: Record<string, string | number | null>): string {
-  const shown = Object.entries(fields).filter(([, value]) => value !== null);
-  const width = Math.max(...shown.map(([name]) => name.length));
-  return shown.map(([name, value]) => `${`${name}:`.padEnd(width + 1)} ${value}\n`).join("");
+  const width = Math.max(...fields.map(([label]) => label.length));
+  const lines = fields.map(([label, text]) => `${`${label}:`.padEnd(width + 1)} ${text}\n`);
+  return { json: settingsToJson(settings), text: lines.join("") };
 }
