@@ -16,7 +16,7 @@ export {
   type ExpiryOptions,
   versionToCheck,
 } from "./atomic_operation.ts";
-export { explainOldNode } from "./old_nodes.ts";
+export { explainOldNode, needsUpgrade } from "./old_nodes.ts";
 export { asPartlyDone, settleWrites } from "./partial_work.ts";
 export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS } from "./entry.ts";
 export {
