@@ -318,7 +318,7 @@ export class Checker {
     if (entry.kind === "configuration") this.featureLevel = decodeMembership(entry.data).levels?.length ?? 0;
     this.times.applied(entry);
     this.guard(() => this.store.applied(entry, result, version));
-    if (result === undefined || result.kind === "stale" || result.kind === "early") return;
+    if (result === undefined || !("index" in result)) return;
     if (result.index !== version) return; // deduplicated, not executed again
     const command = new LoggedCommand(entry);
     const write = `${command.clientId.toHex()}/${command.sequence}`;

@@ -16,7 +16,6 @@ export {
   type ExpiryOptions,
   versionToCheck,
 } from "./atomic_operation.ts";
-export { explainOldNode, needsUpgrade } from "./old_nodes.ts";
 export { asPartlyDone, settleWrites } from "./partial_work.ts";
 export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS } from "./entry.ts";
 export {
@@ -166,7 +165,7 @@ export {
   type TenantSettings,
 } from "./queue_settings.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
-export { isTransient, REJECTION_MESSAGES, toRejectedError } from "./rejections.ts";
+export { explainOldNode, isTransient, REJECTION_MESSAGES, toRejectedError } from "./rejections.ts";
 export { type QueueClock, WriteQueue } from "./session/write_queue.ts";
 export { type SessionWrite, type WriteSession, WriteWindow } from "./session/write_window.ts";
 export {

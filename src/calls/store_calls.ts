@@ -75,7 +75,7 @@ export interface SubmitOptions extends CallOptions {
    */
   readonly unordered?: boolean | undefined;
   /** Lets the write pass `holdWrites()`. For the writes of the call that holds the others back. */
-  readonly passesHold?: boolean;
+  readonly passesBarriers?: boolean;
   /**
    * A 16-byte client id for a session of which this is the only write. Any client with the same identity can
    * then retry the write with this id. Retries are deduplicated until the cluster evicts the session.
@@ -135,10 +135,10 @@ export abstract class StoreCalls {
   ): AsyncGenerator<QueryResult, void>;
 
   /**
-   * Holds back the caller's later writes until the returned function is called. Only a client's writes have
-   * an order, so this base method does nothing.
+   * Holds back the caller's later writes until the returned function is called, unless the cluster has this
+   * feature level. Only a client's writes have an order, so this base method does nothing.
    */
-  holdWrites(): () => void {
+  holdWrites(_belowLevel: number): () => void {
     return () => {};
   }
 

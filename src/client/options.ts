@@ -64,7 +64,9 @@ export interface ClientOptions {
    * at sequence 1: identical writes return their original results, and different ones are rejected.
    */
   readonly clientId?: Uint8Array | undefined;
-  /** Opens a new connection for every request. */
+  /**
+   * Opens a new connection for every request. Concurrent writes keep their order, at up to a round trip each.
+   */
   readonly oneShot?: boolean | undefined;
   /** Encrypts connections and verifies that each server is a node of the cluster. */
   readonly tls?: TlsOptions | CredentialProvider<Omit<TlsOptions, "optional">> | undefined;
@@ -194,7 +196,7 @@ function checkedCluster({ id = "", uid = "" }: { readonly id?: string; readonly 
       `cluster.id must be a string of at most ${MAX_CLUSTER_ID_BYTES} bytes, got ${JSON.stringify(id)}`,
     );
   }
-  if (typeof uid === "string" && /^([0-9a-f]{32})?$/.test(uid)) return { id, uid };
+  if (typeof uid === "string" && /^([0-9a-f]{32})?$/.test(uid)) return { id, uid, featureLevel: 0 };
   throw new RequestError(
     `cluster.uid must be 32 hex digits, got ${JSON.stringify(uid)}`,
   );

@@ -59,6 +59,7 @@ import { PageStream, type ResponseStream, type StreamOptions } from "./routing/p
 import { expectResponse } from "./routing/response_types.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./session/write.ts";
 import { toEventPlatform } from "./transport/event_platform.ts";
+import { type ExpectedCluster } from "./transport/handshake.ts";
 
 const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
@@ -66,7 +67,7 @@ const SUBMIT_OPTIONS: OptionSchema = {
   ...MACHINE_OPTIONS,
   urgent: "boolean",
   unordered: "boolean",
-  passesHold: "boolean",
+  passesBarriers: "boolean",
   requestId: "any",
 };
 const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean", onAge: "function" };
@@ -84,6 +85,7 @@ export class RpcClient {
   readonly #options: ClientOptions;
   readonly #caller: Caller;
   readonly #writer: Writer;
+  readonly #cluster: ExpectedCluster;
   readonly readFrom: "leader" | "any";
 
   /**
@@ -96,8 +98,8 @@ export class RpcClient {
     internal: Pick<CallerOptions, "onWaiting" | "onRetry" | "prefersFirstServer"> = {},
   ) {
     const checked = checkedOptions(options);
-    // Keep the `checked.cluster` object for a successor: the handshake stores the cluster's uid in it.
-    this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
+    this.#options = { ...options, servers: checked.servers };
+    this.#cluster = checked.cluster;
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);
     this.#caller = new Caller({ ...checked, platform, ...internal });
@@ -197,7 +199,7 @@ export class RpcClient {
     options?: StateMachineCallOptions & {
       readonly urgent?: boolean;
       readonly unordered?: boolean | undefined;
-      readonly passesHold?: boolean;
+      readonly passesBarriers?: boolean;
       readonly requestId?: Uint8Array | undefined;
     },
   ): Promise<{ result: Uint8Array; index: number; messages?: readonly Uint8Array[] }> {
@@ -297,12 +299,14 @@ export class RpcClient {
   }
 
   /**
-   * Holds back this client's subsequent writes, except those that are `urgent` or have `passesHold`, until
-   * the returned function is called. Their timeouts keep running. A watch uses this to determine its start
-   * version before those writes take effect.
+   * Holds back this client's subsequent writes, except those that are `urgent` or have `passesBarriers`,
+   * until the returned function is called. Their timeouts keep running. A watch uses this to determine its
+   * start version before those writes take effect.
+   *
+   * @param belowLevel holds nothing back once a handshake has shown that the cluster has this feature level
    */
-  holdWrites(): () => void {
-    return this.#writer.barriers.add();
+  holdWrites(belowLevel = Infinity): () => void {
+    return this.#writer.barriers.add(() => this.#cluster.featureLevel < belowLevel);
   }
 
   /** The members of the cluster. Linearizable. */
@@ -412,7 +416,8 @@ export class RpcClient {
    * follow those of this client, which must be closed in the same step.
    */
   createSuccessor(): RpcClient {
-    const clone = new RpcClient({ ...this.#options, clientId: undefined });
+    const { id, uid } = this.#cluster;
+    const clone = new RpcClient({ ...this.#options, cluster: { id, uid }, clientId: undefined });
     clone.#writer.takeOver(this.#writer);
     const { leader } = this.#caller;
     if (leader !== undefined) clone.#caller.expectLeaderAt(leader);

@@ -41,6 +41,8 @@ export interface NativeRequests {
   ): ClientResponse;
   /** The error response for a command whose result reports that it exceeded the storage quota. */
   checkQuotaResult(result: Uint8Array): ClientResponse | undefined;
+  /** Whether a command with this result must be sent again before its client's later writes are applied. */
+  isPutOff(result: Uint8Array): boolean;
   /** Announces the next reads, so that their data can be loaded into the CPU cache together. */
   prefetch?(reads: readonly Read[]): void;
   /**

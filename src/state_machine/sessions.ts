@@ -62,7 +62,16 @@ export type WriteResult =
   /** Not applied now: its result has been evicted, or a later ordered write has taken effect without it. */
   | { readonly kind: "stale" }
   /** Not applied: the write is ordered, and its predecessor has not been applied yet. */
-  | { readonly kind: "early" };
+  | { readonly kind: "early" }
+  | PutOff;
+
+/**
+ * Not applied yet: the write is ordered, and has only done a part of the work that must precede it. Its
+ * successors are `early` until it has been sent again and applied, or given up.
+ */
+export interface PutOff {
+  readonly kind: "putOff";
+}
 
 /**
  * A write applied at `index`. `digest` is the command's int32 hash, which distinguishes retries from other
@@ -233,7 +242,10 @@ export class Sessions {
   }
 
   /** Runs `execute` and caches its result, unless the write is out of order or may be a duplicate. */
-  once<Write extends SessionWrite>(write: Write, execute: (write: Write) => AppliedWrite): WriteResult {
+  once<Write extends SessionWrite>(
+    write: Write,
+    execute: (write: Write) => AppliedWrite | PutOff,
+  ): WriteResult {
     const owner = ownerName(write.principal);
     const client = this.#tables.get(owner)?.touch(write.clientId) ?? this.#newClient(owner, write);
     if (client === undefined) return { kind: write.acknowledgedUpTo > 0 ? "stale" : "early" };
@@ -252,7 +264,7 @@ export class Sessions {
     const result = execute(write);
     // A paused command has no result to cache yet. The caller repeats this call once the command has
     // finished.
-    if (result.result === UNFINISHED) return result;
+    if (result.kind === "putOff" || result.result === UNFINISHED) return result;
     const bytesBefore = table.bytes;
     const mutable = this.#mutableSession(client);
     const cached = toCachedResult(result);
@@ -390,5 +402,7 @@ export function mixResult(logDigest: number, result: WriteResult): number {
       return mixNumber(logDigest, 11);
     case "early":
       return mixNumber(logDigest, 7);
+    case "putOff":
+      return mixNumber(logDigest, 15);
   }
 }

@@ -16,7 +16,6 @@ import {
   QuotaExceededError,
   TimeoutError,
 } from "../../src/client/mod.ts";
-import { unknownCommand } from "../../src/replica/requests/responses.ts";
 import { permitted, runWith } from "../support/cli/capture.ts";
 import { errorResponse } from "../support/client/fake_server.ts";
 import { StoreCluster } from "../support/client/store_cluster.ts";
@@ -35,14 +34,10 @@ const NO_MEMBERS = {
   clusterUid: "",
 } as const;
 
-/**
- * Lets `count` commands of this kind through, and rejects the later ones. As a node of 0.2.0, it does not know
- * the purge that takes one write.
- */
+/** Lets `count` commands of this kind through, and rejects the later ones. */
 function forbidAfter(count: number, name: keyof typeof STORE_COMMANDS) {
   return (request: ClientRequest): ClientResponse | undefined => {
     const number = request.type === "SubmitRequest" ? request.command[1] : undefined;
-    if (number === STORE_COMMANDS.purge.number) return unknownCommand("drafty", new Uint8Array());
     const isOfKind = number === STORE_COMMANDS[name].number;
     return isOfKind && count-- <= 0 ? errorResponse("forbidden") : undefined;
   };
@@ -74,7 +69,7 @@ Deno.test("of concurrent writes, one with an unknown outcome speaks for all", as
 });
 
 virtualTest(
-  "purge() and retryAll() deny an effect only if their first write fails",
+  "retryAll() denies an effect only if its first write fails",
   async (client, _, store) => {
     await fillQueue(client);
     const queue = client.queue("mail");
@@ -87,12 +82,10 @@ virtualTest(
       signal: stop.signal,
       onError: () => void (++failedCount === 300 && stop.abort()),
     });
-    for (const operation of ["retryAll", "purge"] as const) {
-      for (const writeCount of [0, 1]) {
-        store.intercept = forbidAfter(writeCount, "changeMessages");
-        const error = await assertRejects(() => queue[operation](), ForbiddenError);
-        assertEquals([error.operation, error.mayHaveTakenEffect], [`queue.${operation}`, writeCount > 0]);
-      }
+    for (const writeCount of [0, 1]) {
+      store.intercept = forbidAfter(writeCount, "changeMessages");
+      const error = await assertRejects(() => queue.retryAll(), ForbiddenError);
+      assertEquals([error.operation, error.mayHaveTakenEffect], ["queue.retryAll", writeCount > 0]);
     }
   },
 );
@@ -120,27 +113,17 @@ virtualTest("dropDatabase() and history.enable() admit their first write", async
   assert((await assertRejects(() => client.history.enable(), ForbiddenError)).mayHaveTakenEffect);
 });
 
-virtualTest(
-  "repeating a dropDatabase() or purge() that stopped partway finishes the work",
-  async (client, _, store) => {
-    const shop = client.database("shop");
-    await shop.atomic().set("k", 1).enqueue("mail", 1).commit();
-    await fillQueue(client);
-    const calls = [
-      [forbidAfter(0, "deleteRange"), () => client.dropDatabase("shop"), shop],
-      [forbidAfter(1, "changeMessages"), () => client.queue("mail").purge(), client],
-    ] as const;
-    for (const [intercept, call, database] of calls) {
-      const countJobs = async () => (await database.queue("mail").stats()).ready;
-      store.intercept = intercept;
-      await assertRejects(call, ForbiddenError);
-      store.intercept = undefined;
-      assert(await countJobs() > 0);
-      await call();
-      assertEquals(await countJobs(), 0);
-    }
-  },
-);
+virtualTest("repeating a dropDatabase() that stopped partway finishes the work", async (client, _, store) => {
+  const shop = client.database("shop");
+  await shop.atomic().set("k", 1).enqueue("mail", 1).commit();
+  const countJobs = async () => (await shop.queue("mail").stats()).ready;
+  store.intercept = forbidAfter(0, "deleteRange");
+  await assertRejects(() => client.dropDatabase("shop"), ForbiddenError);
+  store.intercept = undefined;
+  assertEquals(await countJobs(), 1);
+  await client.dropDatabase("shop");
+  assertEquals(await countJobs(), 0);
+});
 
 Deno.test("the JSON API keeps the code, unless that itself denies an effect", () => {
   const describe = (error: unknown) => {
@@ -167,13 +150,12 @@ Deno.test("the JSON API keeps the code, unless that itself denies an effect", ()
   ]);
 });
 
-Deno.test(named("import, revert, purge and lease revoke deny an effect only if their first write fails"), {
+Deno.test(named("import, revert and lease revoke deny an effect only if their first write fails"), {
   ignore: !isAllowed,
 }, async () => {
   await using cluster = new StoreCluster();
   await using client = await connect(cluster.addresses);
   const { revision } = await client.history.enable();
-  await fillQueue(client);
   for (let n = 0; n < 3; n++) {
     const { timeMs, elapsedMs } = cluster;
     const entry = {
@@ -190,7 +172,6 @@ Deno.test(named("import, revert, purge and lease revoke deny an effect only if t
   const commands = [
     ["atomic", "import", "-"],
     ["atomic", "revert", "--prefix", "k", "--to", `${revision}`, "--yes"],
-    ["changeMessages", "queue", "purge", "mail", "--yes"],
     ["revokeLease", "lease", "revoke", "--owner", "shop", "--yes"],
   ] as const;
   for (const [write, ...words] of commands) {

@@ -116,6 +116,7 @@ class Run {
       pause: () => this.#pick([() => scope.pause(25), () => scope.resume()])(),
       reload: () => {
         store.follower = new KeyValueMachine(7);
+        store.follower.getFeatureLevel = store.machine.getFeatureLevel;
         store.follower.restore(Array.from(store.machine.snapshot(), (page) => page.slice()));
       },
     };
@@ -242,6 +243,7 @@ for (let seed = 1; seed <= Number(Deno.args[0] ?? 4); seed++) {
     const run = new Run(seed);
     for (let count = 0; count < 400; count++) {
       if (count === 80) run.featureLevel = LEVEL.tenants;
+      if (count === 160) run.featureLevel = LEVEL.fairSweeps;
       await run.step();
     }
     await run.clear();

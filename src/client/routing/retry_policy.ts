@@ -72,10 +72,15 @@ export function isNotLeader(attempt: Attempt): boolean {
     response.code === "shuttingDown" || response.code === "clusterMismatch";
 }
 
-/** Whether a leader has committed the write, but not applied it because its predecessor was missing. */
-export function isOutOfOrder(attempt: Attempt): boolean {
+/**
+ * Whether a leader has committed the write, but not applied it: its predecessor was missing, or the store has
+ * put it off.
+ *
+ * @param reason requires this reason in the response
+ */
+export function isOutOfOrder(attempt: Attempt, reason?: "putOff"): boolean {
   return attempt.kind === "responded" && attempt.response.type === "ErrorResponse" &&
-    attempt.response.code === "outOfOrder";
+    attempt.response.code === "outOfOrder" && (reason === undefined || attempt.response.reason === reason);
 }
 
 /**

@@ -197,6 +197,7 @@ export class RetryingCall {
     if (isUnresponsive(attempt) || isSlow(attempt)) this.#timeoutCount++;
     const decision = this.#policy.after(server, attempt);
     if (decision.kind !== "done") handler.place?.onAttemptFailed();
+    if (isOutOfOrder(attempt, "putOff")) handler.place?.onPutOff();
     // Remember the server if it may be the leader. During the next backoff it may be pinged, and a response
     // from the leader ends the backoff. Include a server that timed out (`isLate`), but not one whose
     // connection broke: its ping might succeed every time, only for the retry to fail again without any

@@ -45,7 +45,7 @@ export interface WriteKind<Result> {
   /** Whether writes of this kind are exempt from the order of the client's calls. */
   readonly unordered?: boolean;
   /** Whether writes of this kind are exempt from the write barriers. */
-  readonly passesHold?: boolean;
+  readonly passesBarriers?: boolean;
   createRequest(
     session: WriteSession,
     subject: Uint8Array,
@@ -82,12 +82,12 @@ export const DELETE: WriteKind<{ found: boolean; index: number }> = {
 
 export function submitTo(
   machine: MachineField,
-  { urgent = false, unordered = false, passesHold = false }: SubmitOptions = {},
+  { urgent = false, unordered = false, passesBarriers = false }: SubmitOptions = {},
 ): WriteKind<SubmitResult> {
   return {
     urgent,
     unordered: unordered || urgent,
-    passesHold: passesHold || urgent,
+    passesBarriers: passesBarriers || urgent,
     createRequest: ({ clientId, sequence, acknowledgedUpTo }, command) => ({
       type: "SubmitRequest",
       clientId,
@@ -135,7 +135,7 @@ class ProgressLimits implements CallLimits {
 /** An ordered write, as its `Writer` sees it. */
 interface OrderedWrite extends SessionWrite {
   /** Whether the write is waiting for a new session, with no attempt in flight. */
-  isHeld: boolean;
+  needsSession: boolean;
   addTo(window: WriteWindow): void;
 }
 
@@ -159,8 +159,8 @@ export class Writer {
    */
   #orderedWindow: WriteWindow | undefined;
   /** Times out the ordered writes that are waiting for a new session. */
-  readonly #held: WriteQueue<OrderedWrite>;
-  #heldCount = 0;
+  readonly #sessionless: WriteQueue<OrderedWrite>;
+  #sessionlessCount = 0;
   #extendedLimits: CallLimits | undefined;
   readonly #platform: WriterPlatform;
 
@@ -168,7 +168,8 @@ export class Writer {
     this.caller = caller;
     this.hasFixedId = clientId !== undefined;
     this.#platform = platform;
-    this.#held = new WriteQueue(platform);
+    this.#sessionless = new WriteQueue(platform);
+    this.order.onProgress = () => this.acknowledgedMs = this.progressMs = caller.nowMs;
     if (clientId !== undefined) this.#window = new WriteWindow(new Uint8Array(clientId), platform);
   }
 
@@ -182,7 +183,7 @@ export class Writer {
   }
 
   /**
-   * Holds back a write, and calls `send` once the current write barriers are released. The write's timeout
+   * Defers a write, and calls `send` once the current write barriers are released. The write's timeout
    * runs as in the session's queue.
    */
   defer(write: SessionWrite, send: () => void): void {
@@ -247,40 +248,40 @@ export class Writer {
 
   /** Adds a write that has its place in `order` to the session's window. */
   addOrdered(write: OrderedWrite): void {
-    if (this.order.isSessionLost) this.hold(write);
+    if (this.order.isSessionLost) this.awaitNewSession(write);
     else write.addTo(this.#orderedWindow ??= this.window);
   }
 
   /**
-   * Holds back an ordered write that was not applied, because the cluster has evicted the session. All
+   * Sets aside an ordered write that was not applied, because the cluster has evicted the session. All
    * ordered writes move to a new session together, once none has an attempt in flight in the old one.
    */
-  hold(write: OrderedWrite): void {
-    write.isHeld = true;
-    this.#heldCount++;
-    this.#held.push(write);
+  awaitNewSession(write: OrderedWrite): void {
+    write.needsSession = true;
+    this.#sessionlessCount++;
+    this.#sessionless.push(write);
     if (!this.order.isSessionLost) {
       this.order.isSessionLost = true;
       for (const { wake } of this.order) wake?.();
     }
-    this.#maybeMoveHeld();
+    this.#maybeMoveToNewSession();
   }
 
   /** Removes a write that has succeeded or failed from `order`. */
   removeOrdered(place: Place<OrderedWrite>): void {
     place.leave();
-    if (place.write.isHeld) this.#heldCount--;
-    this.#maybeMoveHeld();
+    if (place.write.needsSession) this.#sessionlessCount--;
+    this.#maybeMoveToNewSession();
   }
 
-  #maybeMoveHeld(): void {
-    if (!this.order.isSessionLost || this.#heldCount < this.order.size) return;
+  #maybeMoveToNewSession(): void {
+    if (!this.order.isSessionLost || this.#sessionlessCount < this.order.size) return;
     this.order.isSessionLost = false;
     this.#window = this.#orderedWindow = undefined;
-    this.#heldCount = 0;
-    while (!this.#held.isEmpty) this.#held.shift();
+    this.#sessionlessCount = 0;
+    while (!this.#sessionless.isEmpty) this.#sessionless.shift();
     for (const { write } of this.order) {
-      write.isHeld = false;
+      write.needsSession = false;
       this.addOrdered(write);
     }
   }
@@ -294,7 +295,7 @@ export class Write<Result> implements OrderedWrite, CallHandler {
   sizeBytes = 0;
   /** Set while an ordered write is unfinished, from when it has passed the write barriers. */
   place: Place<OrderedWrite> | undefined;
-  isHeld = false;
+  needsSession = false;
   readonly #writer: Writer;
   readonly #kind: WriteKind<Result>;
   readonly #limits: CallLimits;
@@ -336,10 +337,10 @@ export class Write<Result> implements OrderedWrite, CallHandler {
     this.#subject = subject;
     this.#value = value;
     this.sizeBytes = subject.length + value.length;
-    // Held writes are not enqueued yet, or they could fill the session's window of in-flight writes and block
-    // those that are exempt, such as lease renewals.
-    const isHeld = this.#writer.barriers.isBlocking && !this.#kind.passesHold;
-    if (isHeld) this.#writer.defer(this, () => this.#enqueue());
+    // Deferred writes are not enqueued yet, or they could fill the session's window of in-flight writes and
+    // block those that are exempt, such as lease renewals.
+    const isDeferred = this.#writer.barriers.isBlocking && !this.#kind.passesBarriers;
+    if (isDeferred) this.#writer.defer(this, () => this.#enqueue());
     else this.#enqueue();
   }
 
@@ -409,20 +410,20 @@ export class Write<Result> implements OrderedWrite, CallHandler {
     if (!mustResend) return this.#reject(error);
     this.#isResent = true;
     if (this.#kind.unordered) this.send(this.#subject, this.#value);
-    else writer.hold(this);
+    else writer.awaitNewSession(this);
   }
 }
 
 interface Barrier {
   released: boolean;
+  readonly isNeeded: () => boolean;
   readonly sends: Set<() => void>;
 }
 
 /**
  * Orders a client's writes after the reads that determine where its new watches start. Sending the read first
  * is not enough: a linearizable read may include a concurrent write, and the watch would then skip that
- * write. A call that may have to replace its write with another, such as a purge, also keeps its place with
- * a barrier.
+ * write. A purge also keeps its place with a barrier, unless the cluster is known to keep it.
  *
  * A write waits only for the barriers that precede it, so a steady stream of new watches cannot starve it.
  */
@@ -433,14 +434,19 @@ export class WriteBarriers {
     return this.#barriers.length > 0;
   }
 
-  /** Adds a barrier and returns the idempotent function that releases it. */
-  add(): () => void {
-    const barrier: Barrier = { released: false, sends: new Set() };
+  /**
+   * Adds a barrier and returns the idempotent function that releases it.
+   *
+   * @param isNeeded is asked now, and again once the earlier barriers are released
+   */
+  add(isNeeded = () => true): () => void {
+    if (!isNeeded()) return () => {};
+    const barrier: Barrier = { released: false, isNeeded, sends: new Set() };
     this.#barriers.push(barrier);
     return () => {
       barrier.released = true;
-      while (this.#barriers.first?.released) {
-        for (const send of this.#barriers.first.sends) send();
+      for (let first; (first = this.#barriers.first) && (first.released || !first.isNeeded());) {
+        for (const send of first.sends) send();
         this.#barriers.shift();
       }
     };

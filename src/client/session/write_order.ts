@@ -21,6 +21,8 @@ export class WriteOrder<Write = unknown> {
   suspectUpTo = 0;
   /** Set from when the session turns out to be evicted until the writes move to a new one. */
   isSessionLost = false;
+  /** Called whenever the store has put a write off, and has done a part of the work that it waits for. */
+  onProgress: () => void = () => {};
 
   *[Symbol.iterator](): Generator<Place<Write>> {
     for (let place = this.first; place !== undefined; place = place.next) yield place;
@@ -41,6 +43,8 @@ export class Place<Write = unknown> {
   readonly #order: WriteOrder<Write>;
   /** The order's `attemptCount` as of this write's latest attempt. */
   #attempt = 0;
+  /** Whether the store has put the write off. It may do so many more times, and refuse each successor. */
+  #wasPutOff = false;
 
   /** Appends `write` to `order`. */
   constructor(order: WriteOrder<Write>, write: Write) {
@@ -69,8 +73,9 @@ export class Place<Write = unknown> {
    */
   canFollowTo(server: Route): boolean {
     const { previous } = this;
-    return previous === undefined ||
-      (previous.#attempt > this.#order.suspectUpTo && isSameServer(server, previous.server));
+    if (previous === undefined) return true;
+    return !previous.#wasPutOff && previous.#attempt > this.#order.suspectUpTo &&
+      isSameServer(server, previous.server);
   }
 
   /** Whether the write has made an attempt. */
@@ -88,6 +93,11 @@ export class Place<Write = unknown> {
     this.server = undefined;
     // A suspect attempt was expected to fail, and says nothing about those that were sent since.
     if (this.#attempt > this.#order.suspectUpTo) this.#order.suspectUpTo = this.#order.attemptCount;
+  }
+
+  onPutOff(): void {
+    this.#wasPutOff = true;
+    this.#order.onProgress();
   }
 
   /** Removes the write from the order, so that no later write waits for it. Call it once. */

@@ -27,6 +27,8 @@ export const HELLO_ID = "0";
 export interface ExpectedCluster {
   readonly id: string;
   uid: string;
+  /** The highest feature level that a node has reported. The cluster may have reached a higher one since. */
+  featureLevel: number;
 }
 
 /**
@@ -123,7 +125,9 @@ export class Handshake {
    */
   handleResponse(response: ClientResponse): void {
     this.#hasResponse = true;
-    if (response.type !== "HelloResponse" || this.#cluster.uid !== "") return;
+    if (response.type !== "HelloResponse") return;
+    this.#cluster.featureLevel = Math.max(this.#cluster.featureLevel, response.levels?.length ?? 0);
+    if (this.#cluster.uid !== "") return;
     this.#sharedUid = this.#cluster.uid = response.clusterUid;
     this.#isUidDue = response.clusterUid === "";
   }

@@ -9,8 +9,14 @@
  *
  * @module
  */
-import { ByteReader, nextKey } from "../../../packraft/mod.ts";
-import { continueRange, encodeSubqueueName, QueueKeys, type QueueState } from "../../encodings/mod.ts";
+import { LEVEL, nextKey } from "../../../packraft/mod.ts";
+import {
+  continueRange,
+  encodeSubqueueName,
+  QUEUE_STATES,
+  QueueKeys,
+  type QueueState,
+} from "../../encodings/mod.ts";
 import { PURGE_PROGRESS, type Scope } from "./purges.ts";
 import { REFRESH, sumCounts } from "./records.ts";
 import type { StoredQueue } from "./stored_queue.ts";
@@ -24,14 +30,41 @@ const FIRST_REFRESH_SIZE = 64;
 const DELETION_ORDER: readonly QueueState[] = ["claimed", "failed", "delayed", "ready"];
 const EMPTY: Uint8Array = new Uint8Array();
 
-/** Does one step of the queue's outstanding work, and schedules the next. */
+/** Does one step of the queue's outstanding work, and schedules the next. Purges take turns. */
 export function sweep(queue: StoredQueue, refreshSize = STEP_SIZE): void {
-  const { entries } = queue;
+  const { entries, keys } = queue;
   refreshSome(queue, refreshSize);
-  for (let left = STEP_SIZE; left > 0 && queue.purges.hasAny;) left -= 1 + deleteSome(queue, left);
-  const key = entries.keys.single("sweep");
-  if (queue.refresh === undefined && !queue.purges.hasAny) entries.delete(key);
-  else entries.put(key, EMPTY, entries.expireAfter(1));
+  // The value of the "sweep" key is where the search for the next purge starts.
+  let start = entries.get(keys.single("sweep"))?.slice() ?? EMPTY;
+  for (let left = STEP_SIZE; left > 0 && queue.purges.hasAny;) {
+    const all = keys.range("purge");
+    const key = (entries.peekFirst(continueRange(all, start, false)) ?? entries.peekFirst(all))!.key.slice();
+    left -= 1 + deleteSome(queue, key, left);
+    if (entries.featureLevel >= LEVEL.fairSweeps) start = nextKey(key);
+  }
+  scheduleSweep(queue, start);
+}
+
+/**
+ * Does one step of a scope's purge, for a command of the client that waits for it. Returns how many of its
+ * messages still use space.
+ */
+export function sweepScope(queue: StoredQueue, scope: Scope): number {
+  const { entries, keys } = queue;
+  if (entries.featureLevel < LEVEL.fairSweeps) return sweep(queue), sumCounts(queue.purges.counts);
+  const key = keys.purge(scope.tenant, scope.group);
+  for (let left = STEP_SIZE; left > 0 && entries.peek(key);) left -= 1 + deleteSome(queue, key, left);
+  scheduleSweep(queue, entries.get(keys.single("sweep"))?.slice() ?? EMPTY);
+  const progress = entries.read(key, PURGE_PROGRESS);
+  if (progress === undefined) return 0;
+  const live = queue.countIn(scope);
+  return QUEUE_STATES.filter((state) => progress[state] > 0)
+    .reduce((sum, state) => sum + Math.max(0, entries.count(findRange(keys, scope, state)) - live[state]), 0);
+}
+
+function scheduleSweep({ entries, keys, purges, refresh }: StoredQueue, start: Uint8Array): void {
+  if (refresh === undefined && !purges.hasAny) entries.delete(keys.single("sweep"));
+  else entries.put(keys.single("sweep"), start, entries.expireAfter(1));
 }
 
 /**
@@ -40,11 +73,14 @@ export function sweep(queue: StoredQueue, refreshSize = STEP_SIZE): void {
  */
 export function startRefresh(queue: StoredQueue, oldGroupConcurrency: number): void {
   const { entries, limits, refresh } = queue;
+  // A pass that has begun goes on and is then repeated, or frequent changes would never reach the last names.
+  const current = entries.featureLevel >= LEVEL.fairSweeps ? refresh : undefined;
   entries.write(entries.keys.single("refresh"), REFRESH, {
     oldGroupConcurrency: refresh?.oldGroupConcurrency ?? oldGroupConcurrency,
     visitsGroups: refresh?.visitsGroups || limits.groupConcurrency !== oldGroupConcurrency,
-    tenant: EMPTY,
-    start: EMPTY,
+    tenant: current?.tenant ?? EMPTY,
+    start: current?.start ?? EMPTY,
+    repeats: current !== undefined,
   });
   sweep(queue, FIRST_REFRESH_SIZE);
 }
@@ -54,6 +90,7 @@ function refreshSome(queue: StoredQueue, limit: number): void {
   if (refresh === undefined) return;
   let tenant: Uint8Array = refresh.tenant.slice();
   let start: Uint8Array = refresh.start.slice();
+  let { repeats } = refresh;
   for (let count = 0; count < limit; count++) {
     const ownKeys = keys.forTenant(tenant);
     const [subqueue] = refresh.visitsGroups
@@ -67,19 +104,19 @@ function refreshSome(queue: StoredQueue, limit: number): void {
     }
     if (tenant.length > 0) queue.tenants.open(tenant).onLimitsChanged();
     const [next] = entries.first({ ...keys.range("tenant"), from: nextKey(keys.tenantCounts(tenant)) }, 1);
-    if (next === undefined) return void entries.delete(keys.single("refresh"));
-    [tenant, start] = [keys.parseNames(next.key).tenant, EMPTY];
+    if (next === undefined) {
+      if (!repeats) return void entries.delete(keys.single("refresh"));
+      repeats = false;
+    }
+    [tenant, start] = [next === undefined ? EMPTY : keys.parseNames(next.key).tenant, EMPTY];
   }
-  entries.write(keys.single("refresh"), REFRESH, { ...refresh, tenant, start });
+  entries.write(keys.single("refresh"), REFRESH, { ...refresh, tenant, start, repeats });
 }
 
-/** Visits up to `limit` messages in one state for the first purge, and returns how many it visited. */
-function deleteSome(queue: StoredQueue, limit: number): number {
+/** Visits up to `limit` messages in one state for the purge with this key. Returns how many it visited. */
+function deleteSome(queue: StoredQueue, key: Uint8Array, limit: number): number {
   const { entries, keys, purges } = queue;
-  const [first] = entries.first(keys.range("purge"), 1);
-  if (first === undefined) return limit;
-  const key = first.key.slice();
-  const progress = { ...PURGE_PROGRESS.read(new ByteReader(first.value.slice())) };
+  const progress = { ...entries.read(key, PURGE_PROGRESS)! };
   const state = DELETION_ORDER.find((each) => progress[each] > 0) ?? "ready";
   const range = continueRange(findRange(keys, keys.parseNames(key), state), progress.start, false);
   const found = purges.counts[state] > 0 ? entries.first(range, limit).map(({ key }) => key.slice()) : [];

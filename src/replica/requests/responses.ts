@@ -50,6 +50,8 @@ export function rejectedWrite(result: Exclude<WriteResult, { readonly kind: "don
       );
     case "early":
       return error("outOfOrder", "notDone", 0, "the write that this one must follow has not been applied");
+    case "putOff":
+      return error("outOfOrder", "notDone", 0, "the queue's due jobs are yet to become ready", "putOff");
   }
 }
 

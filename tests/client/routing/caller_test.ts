@@ -61,7 +61,7 @@ class FakeNode extends FakeTime {
       timeoutMs,
       attemptTimeoutMs,
       oneShot: false,
-      cluster: { id: "", uid: "" },
+      cluster: { id: "", uid: "", featureLevel: 0 },
       onRedirect: undefined,
       platform: toEventPlatform(this),
     });

@@ -1,15 +1,13 @@
 /** Tenants, with the real client and state machine on virtual time. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { QUEUE_DATABASE, STORE_QUERIES } from "../../../packraft/mod.ts";
+import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import {
   type Client,
   type EnqueueOptions,
-  FailedPreconditionError,
   NonRetryableError,
   QuotaExceededError,
   RequestError,
 } from "../../../src/client/mod.ts";
-import { createRejection } from "../../../src/service/requests/request_memory.ts";
 import { virtualTest } from "../../support/client/virtual_store.ts";
 
 /** Enqueues a job for each word, such as "a1" for tenant "a". */
@@ -216,18 +214,6 @@ virtualTest("in a full store, only a tenant that exists can be configured", asyn
   store.machine.quota = { effectiveBytes: 1 };
   await client.queue().tenant("a").pause();
   await assertRejects(() => client.queue().tenant("b").pause(), QuotaExceededError);
-});
-
-virtualTest("a node of 0.2.0 is named as the reason why tenants cannot be read", async (client, _, store) => {
-  store.intercept = (request) =>
-    request.type === "QueryRequest" && request.query[1] === STORE_QUERIES.tenantStats.number
-      ? createRejection("badRequest", "invalid query")
-      : undefined;
-  await assertRejects(
-    () => client.queue().tenant("a").stats(),
-    FailedPreconditionError,
-    "upgrade the nodes first",
-  );
 });
 
 virtualTest("a bad option of a tenant or of a change is rejected with its name", async (client) => {
