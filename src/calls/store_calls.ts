@@ -64,6 +64,8 @@ export interface ReadResult {
 export interface StreamedReadOptions extends ReadOptions {
   /** The client stops reading from the node while this many bytes are unconsumed. Default: no limit. */
   readonly maxBufferedBytes?: number | undefined;
+  /** Gets a function to call for each consumed item, or the node gives up once reading has stopped. */
+  readonly onOpen?: ((reportProgress: () => void) => void) | undefined;
 }
 
 export interface SubmitOptions extends CallOptions {
@@ -230,7 +232,7 @@ export abstract class StoreCalls {
     range: Range,
     options?: StreamedReadOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
-    const { maxBufferedBytes: _, ...plainOptions } = options ?? {};
+    const { maxBufferedBytes: _, onOpen: __, ...plainOptions } = options ?? {};
     const small = await this.query("readIfSmall", { database, range }, { ...plainOptions, onAge: undefined });
     if (small.results.length === 0) return yield* this.readStream({ database, ranges: [range] }, options);
     const { results, appliedIndex, ageMs } = small;

@@ -241,7 +241,7 @@ export class RpcClient {
     query: Uint8Array | string,
     options?: QueryOptions & StreamedReadOptions,
   ): AsyncGenerator<QueryResult, void> {
-    validateOptions(options, { ...QUERY_OPTIONS, maxBufferedBytes: "any" });
+    validateOptions(options, { ...QUERY_OPTIONS, maxBufferedBytes: "any", onOpen: "any" });
     const request = createQueryRequest(
       query,
       options?.stale === true ? "stale" : this.readFrom,

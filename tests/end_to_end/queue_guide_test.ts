@@ -10,6 +10,7 @@ import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { failureText, runWith, successText } from "../support/cli/capture.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
 
+const golden = goldenFile(import.meta, expected);
 /** Hides ids, times and sizes, which also change a column's width. A queue's limit depends on the host's memory. */
 const normalize = (text: string) =>
   text.replaceAll(/\b0{12}\w{8}\b|\S+T\S+Z|[\d.]+ [kMG]?B/g, "N").replaceAll(/ +/g, " ").trim();
@@ -334,7 +335,7 @@ testOnProcesses(
       `${enqueue} a --dedup-id x`,
       `${enqueue} a --priority 1001`,
     );
-    goldenFile(import.meta, expected)("controls", transcript);
+    golden("controls", transcript);
   },
 );
 
@@ -402,7 +403,7 @@ testOnProcesses("an operator finds, pauses, limits, repairs and purges a tenant 
     const shown = line === "explain" ? out.match(/^.*tenant.*$/gim)?.join("\n") : asked + out + err;
     transcript += `${normalize(`$ drafty ${line}\n${shown}`.replaceAll(/ [\d.]+ m?s\b/g, " N"))}\n\n`;
   }
-  goldenFile(import.meta, expected)("tenants", transcript);
+  golden("tenants", transcript);
 });
 
 testOnProcesses("the queue guide's examples of groups, deduplication and limits work", async () => {

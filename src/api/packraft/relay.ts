@@ -93,6 +93,8 @@ class Pipe implements Session {
 
   receive(bytes: Uint8Array, start: number, end: number): number {
     if (this.other.unsentBytes > 0) return start;
+    // Any input may report that the client is still consuming. The target decodes it, and decides.
+    this.own.outputAccount.silentMs = 0;
     this.other.output.raw(bytes.subarray(start, end));
     this.other.flush();
     return end;

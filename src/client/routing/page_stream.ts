@@ -24,7 +24,7 @@ export interface ResponseStream<Item> extends AsyncIterable<Item, void> {
 }
 
 /** The options of a streamed request. `serverIndex` selects which of the configured servers to try first. */
-export type StreamOptions = CallOptions & Pick<StreamedReadOptions, "maxBufferedBytes"> & {
+export type StreamOptions = CallOptions & Pick<StreamedReadOptions, "maxBufferedBytes" | "onOpen"> & {
   readonly serverIndex?: number;
 };
 
@@ -109,6 +109,7 @@ export class PageStream<Item> implements ResponseStream<Item> {
     budgets.set(this.#caller, budget);
     this.#leaveBudget = budget.add(this.#queue);
     this.#queue.onResize = () => budget.update();
+    this.#options?.onOpen?.(() => this.#queue.source?.reportProgress());
   }
 
   #close(): void {

@@ -126,7 +126,7 @@ export class Servers {
       const id = connection.send(request, limits, settle, onPage, headers);
       if (pages !== undefined) {
         pages.cancel = () => isSubscription ? connection.unsubscribe(id) : connection.close();
-        pages.setPaused = (isPaused) => connection.setPaused(isPaused);
+        pages.source = connection;
       }
     } catch (error) {
       if (this.#oneShots.delete(connection)) connection.close();
@@ -269,7 +269,7 @@ export class Servers {
       this.#oneShotConnectMs = connection.connectDurationMs ?? this.#oneShotConnectMs;
       // `pages.cancel` closes the connection, so clear it. A connection that is still being established is
       // kept as a spare below, and another request may be using it by the time this one is cancelled.
-      if (pages !== undefined) pages.cancel = pages.setPaused = undefined;
+      if (pages !== undefined) pages.cancel = pages.source = undefined;
       const name = formatServerAddress(connection.address);
       if (connection.isConnecting && !this.#spares.has(name)) this.#spares.set(name, connection);
       else connection.close();

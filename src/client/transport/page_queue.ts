@@ -7,7 +7,7 @@
  */
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import { SlowConsumerError } from "../../calls/mod.ts";
-import type { BufferedStream } from "./read_ahead_budget.ts";
+import type { BufferedStream, PausableSource } from "./read_ahead_budget.ts";
 
 export type Page = ClientResponseOf<"QueryResponse" | "SubscribeResponse">;
 
@@ -65,8 +65,8 @@ export class PageQueue implements BufferedStream {
   cancel: (() => void) | undefined;
   /** Called with the first page. */
   onFirstPage: ((page: Page) => void) | undefined;
-  /** Stops or resumes reading from the connection that feeds this queue. */
-  setPaused: ((isPaused: boolean) => void) | undefined;
+  /** The connection that feeds this queue. */
+  source: PausableSource | undefined;
   /** Called when `bufferedBytes` has changed. */
   onResize: (() => void) | undefined;
 

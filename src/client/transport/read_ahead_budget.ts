@@ -7,13 +7,19 @@
 /** The unconsumed bytes, of all of a client's lists together, at which they stop reading. */
 export const READ_AHEAD_BYTES = 128 * 1024 * 1024;
 
+/** The connection of a streamed response. */
+export interface PausableSource {
+  setPaused(isPaused: boolean): void;
+  reportProgress(): void;
+}
+
 /** A streamed response that accepts backpressure. */
 export interface BufferedStream {
   /** The bytes that have arrived and are not consumed yet. */
   readonly bufferedBytes: number;
   /** The most that this stream may buffer, even if it is alone. */
   readonly maxBytes: number;
-  readonly setPaused: ((isPaused: boolean) => void) | undefined;
+  readonly source: PausableSource | undefined;
 }
 
 /**
@@ -44,10 +50,10 @@ export class ReadAheadBudget {
     }
     const totalBytes = streams.reduce((sum, { bufferedBytes }) => sum + bufferedBytes, 0);
     const guaranteedBytes = READ_AHEAD_BYTES / (2 * streams.length);
-    for (const { bufferedBytes, maxBytes, setPaused } of streams) {
+    for (const { bufferedBytes, maxBytes, source } of streams) {
       // A stream that was given a higher limit than the budget may use it.
       const isSpent = totalBytes > Math.max(READ_AHEAD_BYTES, maxBytes);
-      setPaused?.(bufferedBytes > maxBytes || (isSpent && bufferedBytes > guaranteedBytes));
+      source?.setPaused(bufferedBytes > maxBytes || (isSpent && bufferedBytes > guaranteedBytes));
     }
   }
 }

@@ -89,12 +89,13 @@ export class ResponsePool extends Pool {
     const areEventsLimited = !share.events.canStart(1);
     // Use `>` rather than `>=`, because `stalledMs` can be up to one interval too high: a sweep adds all of
     // `SWEEP_MS` even if the client read a chunk just before it.
-    const stalled = [...share.accounts].filter((account) =>
-      (account.stalledMs += SWEEP_MS) > this.#timeoutMs
-    );
-    for (const { owner, stalledMs, maxStallMs, eventBytes } of stalled.sort((a, b) => b.bytes - a.bytes)) {
+    const stalled = [...share.accounts].filter((account) => {
+      account.silentMs += SWEEP_MS;
+      return (account.stalledMs += SWEEP_MS) > this.#timeoutMs;
+    }).sort((a, b) => b.bytes - a.bytes);
+    for (const { owner, stalledMs, silentMs, maxStallMs, eventBytes } of stalled) {
       const limitsEvents = areEventsLimited && eventBytes > 0;
-      if (stalledMs > maxStallMs) owner?.evict(`unread for ${maxStallMs / 1_000} s`);
+      if (Math.min(stalledMs, silentMs) > maxStallMs) owner?.evict(`unread for ${maxStallMs / 1_000} s`);
       else if (limitsEvents || (isBlocking && share.used > share.limit / 4) || owner?.isBlocking?.()) {
         owner?.evict(`unread for ${this.#timeoutMs / 1_000} s, and ${share.describeLimit()}`);
       }

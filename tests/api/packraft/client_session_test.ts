@@ -1,7 +1,7 @@
 /** Backpressure and slow readers on the client port. */
 import { assertEquals, assertGreater, assertLess, assertLessOrEqual } from "@std/assert";
 import { Counter } from "../../../examples/counter/counter.ts";
-import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
+import { type ClientResponse, CONSUMING_ID, encodePacket } from "../../../packraft/mod.ts";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { respondToQuery } from "../../../src/replica/requests/query_responses.ts";
@@ -130,6 +130,21 @@ Deno.test("a stalled reader is closed after a minute, although it keeps sending,
     port.request(stalled);
     if (second % 50 === 0) slow.accept(1_000);
   }
+});
+
+Deno.test("a reader that reports progress gets no response, and is closed only when its memory is needed", () => {
+  const port = new ClientPort({ pools: { responseBytes: 4_000_000 } });
+  const client = port.connect();
+  const share = port.clients.capacity.responses.share();
+  port.respond(port.request(client), flood());
+  for (let round = 0; round < 4; round++, port.advanceSeconds(50)) {
+    assertEquals(port.request(client, CONSUMING_ID), undefined);
+  }
+  port.request(client, CONSUMING_ID);
+  assertEquals(client.isClosed, false);
+  share.adjust(share.capacity);
+  port.advanceSeconds(1);
+  assertEquals([client.isClosed, port.warnings], [true, ["stalled"]]);
 });
 
 Deno.test("a client waiting for memory held by others is not considered stalled", () => {

@@ -93,6 +93,20 @@ Deno.test("a relay closes a stalled client, but not a slow one", () => {
   assertEquals([client.isClosed, target.isClosed], [true, true]);
 });
 
+Deno.test("a relay keeps a stalled client for as long as it may be reporting progress", () => {
+  const { client, target, port } = createConnectedRelay();
+  target.deliver(patternBytes(100));
+  for (let round = 0; round < 4; round++) {
+    port.advanceSeconds(50);
+    client.deliver(patternBytes(10));
+    target.drain();
+  }
+  port.advanceSeconds(60);
+  assertEquals(client.isClosed, false);
+  port.advanceSeconds(1);
+  assertEquals([client.isClosed, target.isClosed], [true, true]);
+});
+
 Deno.test("a relay writes its whole rejection before it closes", () => {
   const { client, connecting, port } = createRelay();
   connecting.onError(new Error("refused"));
