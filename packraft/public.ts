@@ -119,8 +119,10 @@ export type {
   WriteBlock,
 } from "./messages/node_reports.ts";
 export {
+  type Debounce,
   MESSAGE_CONTROLS,
   type MessageControls,
+  type OutcomeKey,
   type SettingChange,
   type Settings,
   type StoredSettings,
@@ -139,6 +141,8 @@ export {
   type FailureTotals,
   type GroupListing,
   type GroupQuery,
+  type JobClaim,
+  type JobResult,
   MESSAGE_LISTING,
   MESSAGE_QUERY,
   type MessageId,
@@ -164,6 +168,7 @@ export {
   type TenantListing,
   type TenantName,
   type TenantQuery,
+  type UpdateResult,
 } from "./messages/queue_messages.ts";
 export type {
   ClusterFields,

@@ -6,7 +6,6 @@
 import { NO_METADATA } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import {
-  type AppliedWrite,
   type LoggedCommand,
   Sessions,
   type SessionWrite,
@@ -50,10 +49,10 @@ class LiveSnapshots extends Store {
 
 /** Throws when deleting a missing key. */
 class BrittleStore extends Store {
-  protected override execute(write: LoggedCommand): AppliedWrite {
+  protected override execute(write: LoggedCommand) {
     const before = this.keyCount;
     const done = super.execute(write);
-    const isDelete = done.result.length > 0;
+    const isDelete = done.kind === "done" && done.result.length > 0;
     if (isDelete && this.keyCount === before) throw new Error("KeyError");
     return done;
   }

@@ -132,7 +132,6 @@ export {
   createQueueCalls,
   describeMessage,
   type Enqueued,
-  formatMessageId,
   type MessageRecord,
   MIN_CLAIM_TTL_MS,
   parseMessageId,
@@ -203,3 +202,4 @@ export {
   type WriteOptions,
 } from "./validation.ts";
 export * from "./inventory.ts";
+export { formatMessageId } from "../encodings/mod.ts";

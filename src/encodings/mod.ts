@@ -40,6 +40,8 @@ export {
   continueRange,
   encodeQueueName,
   encodeSubqueueName,
+  formatMessageId,
+  isSameId,
   type MessageLocation,
   QUEUE_SECTIONS,
   QUEUE_STATES,

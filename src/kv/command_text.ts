@@ -11,18 +11,26 @@ import {
   type Mutation,
   type Transaction,
 } from "../../packraft/mod.ts";
+import { formatMessageId } from "../encodings/mod.ts";
 
 export type FormatBytes = (bytes: Uint8Array) => string;
 
-export function formatAtomic({ fences = [], checks, mutations }: Atomic, format: FormatBytes): string {
+export function formatAtomic(
+  { fences = [], claims = [], checks, mutations }: Atomic,
+  format: FormatBytes,
+): string {
   const conditions = [
     ...fences.map(({ name, fencingToken }) => `lock ${format(name)} is held with token ${fencingToken}`),
+    ...claims.map(({ id, claim }) => `message ${formatMessageId(id)} has claim ${claim}`),
     ...checks.map(({ key, version }: Check) =>
       version === 0 ? `${format(key)} does not exist` : `${format(key)} has version ${version}`
     ),
   ];
   const condition = conditions.length === 0 ? "" : `if ${conditions.join(" and ")}: `;
-  const actions = mutations.map((mutation) => formatMutation(mutation, format));
+  const actions = [
+    ...mutations.map((mutation) => formatMutation(mutation, format)),
+    ...claims.filter(({ completes }) => completes).map(({ id }) => `complete message ${formatMessageId(id)}`),
+  ];
   return `${condition}${actions.length === 0 ? "nothing" : actions.join("; ")}`;
 }
 

@@ -31,6 +31,8 @@ import { decodeReadResults } from "./store_commands.ts";
 export interface ClaimedJob {
   readonly text: string;
   readonly record: MessageRecord;
+  /** The version of the command that claimed it. */
+  readonly claim: number;
   settle(action: ClaimUpdate["action"], delayMs?: number): Promise<boolean>;
 }
 
@@ -110,6 +112,7 @@ export class DirectQueue extends StoreCalls {
     return (await this.queue.readClaimed(claim)).map((record) => ({
       text: readText(record),
       record,
+      claim,
       settle: (action, delayMs = 0) =>
         this.queue.update({ action, id: record.id, claim, error: "", delayMs }, ttlMs),
     }));

@@ -50,6 +50,8 @@ const FIELDS: StoreCommands = {
 const KINDS = MUTATION.shape.kind === "record" ? MUTATION.shape.fields.kind : undefined;
 export const MUTATION_KINDS = (KINDS?.kind === "oneOf" ? KINDS.names : []) as readonly Mutation["kind"][];
 
+const RESULT = { json: bytes("1"), error: "" };
+
 /** Keyed by command name or "atomic KIND". */
 export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
   ["put", Uint8Array.of(1, ...bytes("k"), 1, ...bytes("v"))],
@@ -80,6 +82,23 @@ export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
         queueMessage({}, {}, { ids: [{ version: 1, position: 0 }], writable: [] }),
       ),
     ]),
+  ],
+  [
+    "atomic enqueue with an outcome",
+    atomic([mutation("enqueue", "k1", queueMessage({}, { outcome: { key: bytes("k2"), ttlMs: 1 } }))]),
+  ],
+  [
+    "atomic with a claim",
+    encodeStoreCommand("atomic", {
+      database: "",
+      checks: [],
+      mutations: [],
+      claims: [{ queue: bytes("k"), id: { version: 1, position: 0 }, claim: 2, completes: true, ...RESULT }],
+    }),
+  ],
+  [
+    "consume with a result",
+    encodeStoreCommand("consume", consumeFields({ results: [{ position: 0, ...RESULT }] })),
   ],
   ["configureQueue with a tenant limit", configureQueue("k", { tenantMaxJobs: 1 })],
   ["configureQueue with a timed pause", configureQueue("k", { pauseMs: 1 })],
