@@ -117,6 +117,11 @@ export class ByteReader {
     throw new PackraftError("integerOutOfRange", `varint exceeds ${Number.MAX_SAFE_INTEGER}`);
   }
 
+  /** Returns a view of all bytes that are left. */
+  rest(): Uint8Array {
+    return this.raw(this.remaining);
+  }
+
   /** Returns a view of the next `count` bytes. */
   raw(count: number): Uint8Array {
     this.#need(count);
