@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { Deployment } from "../soak/deployment.ts";
 import { type Fault, FAULTS } from "../soak/faults.ts";
 import { runFault } from "../soak/lasting_fault.ts";
-import { findGrowth } from "../soak/usage.ts";
+import { findLeaks } from "../soak/usage.ts";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 
 /** The leader dials with every heartbeat, so this packs minutes of failed connections into seconds. */
@@ -17,10 +17,8 @@ testOnProcesses("nothing grows while a peer is down, and service resumes when it
       for (const node of cluster.nodes) node.wrapper = HURRIED;
     },
   };
-  const { usage } = await runFault(deployment, fault, 12_000);
-  for (const [process, periods] of usage) {
-    // Resident memory takes longer to warm up, and the heartbeats inflate the CPU time.
-    const growing = findGrowth(periods).filter((name) => name !== "privateMb");
-    assertEquals(growing, [], `${process}: ${JSON.stringify(periods)}`);
-  }
+  const { usage, nodeDescriptors } = await runFault(deployment, fault, 12_000);
+  // Resident memory takes longer to warm up, and the heartbeats inflate the CPU time.
+  const leaks = findLeaks(usage, nodeDescriptors).filter((leak) => !leak.endsWith("privateMb"));
+  assertEquals(leaks, [], JSON.stringify([nodeDescriptors, ...usage]));
 }, Deno.build.os === "linux" ? processProblem : "needs Linux");

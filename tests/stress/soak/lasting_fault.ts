@@ -17,9 +17,10 @@ import {
   AUDIT_LINES_PER_MINUTE,
   fillWatchBuffer,
   findExcess,
-  findGrowth,
+  findLeaks,
   MAX_RATES,
   PERIOD_COUNT,
+  poolDescriptors,
   sampleNode,
   type Usage,
   type UsageSampler,
@@ -35,6 +36,8 @@ const SELF_RESUMING = ["watch", "consume", "lead"];
 export interface FaultResult {
   /** The periods of each process, by name. */
   readonly usage: ReadonlyMap<string, readonly Usage[]>;
+  /** Each period's fewest descriptors of the running nodes together. */
+  readonly nodeDescriptors: readonly number[];
   /** The clients' operations during the fault. */
   readonly succeeded: number;
   readonly failed: number;
@@ -64,13 +67,15 @@ export async function runFault(
 }
 
 /** Returns what violates the criteria in `usage.ts`. */
-export function findProblems(fault: Fault, { usage }: FaultResult): string[] {
+export function findProblems(fault: Fault, { usage, nodeDescriptors }: FaultResult): string[] {
   const auditLines = fault.hasWrongCredentials ? AUDIT_LINES_PER_MINUTE : 0;
   const limits = { ...MAX_RATES, logLinesPerMinute: MAX_RATES.logLinesPerMinute + auditLines };
-  return [...usage].flatMap(([process, periods]) => [
-    ...findGrowth(periods).map((name) => `${process}: ${name} is not flat`),
-    ...findExcess(periods, limits).map((name) => `${process}: ${name} is too high`),
-  ]);
+  return [
+    ...findLeaks(usage, nodeDescriptors).map((leak) => `${leak} is not flat`),
+    ...[...usage].flatMap(([process, periods]) =>
+      findExcess(periods, limits).map((name) => `${process}: ${name} is too high`)
+    ),
+  ];
 }
 
 async function measureFault(
@@ -101,6 +106,7 @@ async function measureFault(
   for (const [node, usage] of nodeUsage) {
     if (node.isRunning && !node.isPaused) samplers.set(`node ${node.id}`, usage);
   }
+  const nodeSamplers = [...samplers.values()];
   for (const [name, { usage }] of clients.applications) samplers.set(name, usage);
   const operations = clients.count("operations");
   const errors = clients.count("errors");
@@ -136,7 +142,7 @@ async function measureFault(
   for (const { id } of cluster.nodes) await cluster.waitUntilFollows(id, WAIT_TIMEOUT_MS);
   assert(cluster.unexpectedExits.length === 0, "a node exited");
   const usage = new Map([...samplers].map(([name, { periods }]) => [name, periods]));
-  return { usage, succeeded, failed, resumedMs, lastLines };
+  return { usage, nodeDescriptors: poolDescriptors(nodeSamplers), succeeded, failed, resumedMs, lastLines };
 }
 
 async function runPeriod(samplers: readonly UsageSampler[], periodMs: number): Promise<void> {
