@@ -4,22 +4,48 @@
  * The file starts a node, and then runs itself again in a PID namespace, so that a broken search for
  * descendants cannot kill the host's other processes.
  */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { readLines } from "../../src/cli/terminal/lines.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { findLiveProcesses, killAll } from "../../src/cli/commands/lock/process_tree.ts";
 import { programCommand, shellLine } from "../support/processes/program.ts";
+import { programProblem } from "../support/registration.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { permitted } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const SLEEP = "/bin/sleep 120";
 const NO_PATH = { PATH: "/nonexistent" };
-/** Starts a process without the guard's variable, and returns once that process is an orphan. */
-const ORPHAN = `env -i /bin/sh -c '${SLEEP} & echo $!'`;
+/** Runs a command without the descriptors above 9, which include the lock's, as Python would. */
+const CLOSING = shellLine([
+  "bash",
+  "-c",
+  'for fd in /proc/$$/fd/???; do fd=${fd##*/}; exec {fd}>&-; done; exec "$@"',
+  "bash",
+]);
+/** Runs a command without the guard's variable and limit, as `su -` would, but needs no root. */
+const UNMARKED = "prlimit --locks=unlimited: --rss=unlimited: --rttime=unlimited: env -i";
+const BACKGROUND = `/bin/sh -c '${SLEEP} & echo $!'`;
+/** Starts a process that has only the guard's limit, and returns once that process is an orphan. */
+const ORPHAN = `${CLOSING} env -i ${BACKGROUND}`;
 /** Like `ORPHAN`, in a new session. */
 const DAEMON = `setsid ${ORPHAN}`;
+/** Starts an orphan in a new session that has only the lock's descriptor. */
+const HOLDER = `setsid ${UNMARKED} ${BACKGROUND}`;
+/** Programs that leave a process behind, and whether it holds drafty's lock. `$PWD` is a new folder. */
+const LAUNCHERS: readonly (readonly [script: string, holdsLock: boolean])[] = [
+  [`su nobody -s /bin/sh -c '${SLEEP} &'`, true],
+  [`su - nobody -s /bin/sh -c '${SLEEP} &'`, true],
+  [`runuser nobody -s /bin/sh -c '${SLEEP} &'`, true],
+  [`script -q -c "trap '' HUP; ${SLEEP} &" /dev/null`, true],
+  [`setsid -f ${SLEEP}`, true],
+  [`env -i /bin/sh -c '${SLEEP} &'`, true],
+  [`nohup /bin/sh -c '${SLEEP} &'`, true],
+  [`ssh-agent -a "$PWD/socket"`, true],
+  // Creating a key starts gpg-agent, which closes its descriptors.
+  [`gpg --homedir "$PWD" --batch --passphrase '' --quick-generate-key test ed25519`, false],
+];
 /** The folder of the cluster's configuration. Only the run inside the namespace has it. */
 const clusterFolder = Deno.args[0] === "--isolated" ? Deno.args[1] : undefined;
 
@@ -85,6 +111,34 @@ function startCommand(cwd: string, [program = "", ...args]: string[], env: Recor
   };
 }
 
+/** Like `startCommand`, but also collects standard error. */
+function startReporting(cwd: string, command: readonly string[]) {
+  return startCommand(cwd, ["sh", "-c", 'exec "$@" 2>&1', "sh", ...command]);
+}
+
+/** Waits until drafty exits or says that it waits. Returns what it said, if anything. */
+async function findWaitMessage(
+  { child, lines }: ReturnType<typeof startCommand>,
+): Promise<string | undefined> {
+  let hasExited = false;
+  void child.status.then(() => hasExited = true);
+  const find = () => lines.find((line) => line.includes("holding the lock"));
+  await eventually("drafty to exit or wait", WAIT_TIMEOUT_MS, () => hasExited || find() !== undefined);
+  return find();
+}
+
+/** Runs `script` in `cwd`. Returns whether it succeeded. Does not wait for its orphans. */
+async function succeeds(script: string, cwd?: string): Promise<boolean> {
+  const silent = { stdin: "null", stdout: "null", stderr: "null" } as const;
+  return (await new Deno.Command("sh", { args: ["-c", script], cwd, ...silent }).spawn().status).success;
+}
+
+/** Runs a step, unless there is a `problem`, which it prints. */
+function stepUnless(t: Deno.TestContext, problem: string | undefined, name: string, fn: () => Promise<void>) {
+  if (problem !== undefined) console.warn(`ignored: ${name}: ${problem}`);
+  return t.step({ name, fn, ignore: problem !== undefined });
+}
+
 function isInspectorOpen(): Promise<boolean> {
   return Deno.connect({ port: 9229 }).then((connection) => (connection.close(), true), () => false);
 }
@@ -106,7 +160,9 @@ if (clusterFolder === undefined) {
       "--isolated",
       folder,
     );
-    assert(success, await new Blob([stdout, stderr]).text());
+    const output = await new Blob([stdout, stderr]).text();
+    for (const line of output.match(/^ignored: .*/gm) ?? []) console.warn(line);
+    assert(success, output);
   });
 } else {
   const folder = clusterFolder;
@@ -163,12 +219,101 @@ if (clusterFolder === undefined) {
       assertEquals(Deno.statSync(`${folder}/done`).isFile, true);
     });
 
-    await t.step("waits for those that have lost their environment, or their limit", async () => {
-      for (const start of ["env -i /bin/sh", "prlimit --locks=unlimited: /bin/sh"]) {
-        await using wrapper = startWrapper(folder, `${start} -c '(/bin/sleep 1; : > found) &'`);
-        await wrapper.child.status;
-        Deno.removeSync(`${folder}/found`);
+    await t.step(
+      "waits for those that have only their limit, their environment or the descriptor",
+      async () => {
+        const starts = [`${CLOSING} env -i`, `${CLOSING} prlimit --locks=unlimited:`, `setsid ${UNMARKED}`];
+        for (const start of starts) {
+          // The second process starts after drafty's first search.
+          await using wrapper = startWrapper(
+            folder,
+            `${start} /bin/sh -c '(sleep 0.6; (sleep 0.6; : > found) &) &'`,
+          );
+          await wrapper.child.status;
+          Deno.removeSync(`${folder}/found`);
+        }
+      },
+    );
+
+    const suProblem = await succeeds("su nobody -s /bin/sh -c true") ? undefined : "needs root and su";
+    for (const [script, holdsLock] of LAUNCHERS) {
+      const problem = programProblem("flock", script.split(" ")[0]!) ??
+        (script.includes("nobody") ? suProblem : undefined);
+      await stepUnless(t, problem, `releases no earlier than flock(1): ${script}`, async () => {
+        await Promise.all(["", "> /dev/null 2>&1"].map(async (redirection) => {
+          const job = `cd "$(mktemp -d -p .)" && { ${script}; } ${redirection}`;
+          const file = crypto.randomUUID();
+          assert(await succeeds(shellLine(["flock", file, "sh", "-c", job]), folder));
+          const holdsFlock = !await succeeds(`flock --nonblock ${file} true`, folder);
+
+          await using wrapper = startReporting(folder, lockCommand(["lock"], job));
+          const message = await findWaitMessage(wrapper);
+          assertEquals({ holdsFlock, holdsLock: message !== undefined }, {
+            holdsFlock: holdsLock,
+            holdsLock,
+          });
+          // The lock must end with the processes that drafty has named.
+          killAll(message?.match(/\d+(?= \()/g)?.map(Number) ?? [], "SIGTERM");
+          await wrapper.allExited();
+          assertEquals((await wrapper.child.status).code, 0, wrapper.lines.join("\n"));
+        }));
+      });
+    }
+
+    await t.step("ends a holder of the descriptor as elect, on a signal, and when it is killed", async () => {
+      const moved = `setsid ${UNMARKED} ${
+        shellLine(["bash", "-c", `exec 5>&189 189>&-; ${SLEEP} & echo $!`])
+      }`;
+      const cases = [["elect", HOLDER], ["elect", moved], ["lock", `${HOLDER}; kill -9 $$`], [
+        "lock",
+        `${HOLDER}; kill -9 $PPID`,
+      ]] as const;
+      for (const [command, script] of cases) {
+        await using wrapper = startWrapper(folder, script, { QUOTING_STYLE: "c" }, [command]);
+        await wrapper.allExited();
+        assertEquals(wrapper.lines.length, 1);
       }
+      for (const signal of ["SIGHUP", "SIGTERM", "SIGKILL"] as const) {
+        await using wrapper = startReporting(folder, lockCommand(["lock"], HOLDER));
+        assertMatch(await findWaitMessage(wrapper) ?? "", /: \d+ \(sleep\); --leave-running/);
+        wrapper.child.kill(signal);
+        await wrapper.allExited();
+      }
+    });
+
+    const hiddenProblem = suProblem ?? programProblem("setpriv");
+    await stepUnless(
+      t,
+      hiddenProblem,
+      "waits for a holder that it cannot find, unless it must end it",
+      async () => {
+        // As in a container, where root cannot see the descriptors of other users.
+        const start = (command: string) =>
+          startReporting(folder, [
+            ...["setpriv", "--bounding-set=-sys_ptrace"],
+            ...lockCommand([command], `${UNMARKED} setpriv --reuid=65534 ${BACKGROUND}`),
+          ]);
+        await using lock = start("lock");
+        assertMatch(await findWaitMessage(lock) ?? "", /which this user cannot see/);
+        await using elect = start("elect");
+        assertEquals(await findWaitMessage(elect), undefined);
+        await eventually(
+          "the report",
+          WAIT_TIMEOUT_MS,
+          () => /cannot find a process/.test(elect.lines.join()),
+        );
+        assert(await isRunning(`${lock.child.pid}`));
+        Deno.kill(Number(lock.lines[0]), "SIGKILL");
+        await lock.allExited();
+      },
+    );
+
+    const GERMAN = { LC_ALL: "C.UTF-8", LANGUAGE: "de" };
+    const isTranslated = await succeeds("LC_ALL=C.UTF-8 LANGUAGE=de prlimit --locks | grep unbegrenzt");
+    const germanProblem = isTranslated ? undefined : "needs util-linux-locales";
+    await stepUnless(t, germanProblem, "finds an orphan by its limit on a German host", async () => {
+      await using wrapper = startWrapper(folder, ORPHAN, GERMAN, ["elect"]);
+      await wrapper.allExited();
     });
 
     await t.step("leaves a daemon running, but waits for the other orphans", async () => {
@@ -190,22 +335,27 @@ if (clusterFolder === undefined) {
       }
     });
 
-    await t.step("sends SIGTERM to a daemon too if the lock is lost", async () => {
-      const daemon = `trap "echo terminated; exit" TERM; echo $$; echo ready; ${SLEEP} & wait`;
-      const script = `(setsid /bin/sh -c '${daemon}' &); trap "" TERM; ${SLEEP}`;
-      await using wrapper = startWrapper(folder, script, {}, ["lock", "--ttl", "9s"]);
-      await wrapper.printed("ready");
-      const run = (...words: string[]) => {
-        const { program, args } = programCommand(words);
-        return new Deno.Command(program, { args: [...args], cwd: folder }).output();
-      };
-      const leases: { id: number; ttl_ms: number }[] = await new Response(
-        (await run("lease", "list", "--json")).stdout,
-      ).json();
-      await run("lease", "revoke", `${leases.find(({ ttl_ms }) => ttl_ms === 9_000)!.id}`, "--yes");
-      await wrapper.printed("terminated");
-      await wrapper.allExited();
-    });
+    await t.step(
+      "sends SIGTERM to daemons too, with or without the descriptor, if the lock is lost",
+      async () => {
+        const daemon = `trap "echo terminated; exit" TERM; echo $$; echo ready; ${SLEEP} & wait`;
+        const script =
+          `(setsid ${CLOSING} /bin/sh -c '${daemon}' &); (setsid ${UNMARKED} /bin/sh -c '${daemon}' &); trap "" TERM; ${SLEEP}`;
+        await using wrapper = startWrapper(folder, script, {}, ["lock", "--ttl", "9s"]);
+        const count = (text: string) => wrapper.lines.filter((line) => line === text).length;
+        await eventually("both daemons", WAIT_TIMEOUT_MS, () => count("ready") === 2);
+        const run = (...words: string[]) => {
+          const { program, args } = programCommand(words);
+          return new Deno.Command(program, { args: [...args], cwd: folder }).output();
+        };
+        const leases: { id: number; ttl_ms: number }[] = await new Response(
+          (await run("lease", "list", "--json")).stdout,
+        ).json();
+        await run("lease", "revoke", `${leases.find(({ ttl_ms }) => ttl_ms === 9_000)!.id}`, "--yes");
+        await wrapper.allExited();
+        assertEquals(count("terminated"), 2);
+      },
+    );
 
     await t.step("ends a daemon that an orphan starts as it is terminated", async () => {
       const orphan =
@@ -227,13 +377,39 @@ if (clusterFolder === undefined) {
       await wrapper.allExited();
     });
 
-    await t.step("passes on exactly the caller's descriptors, and variables of any name", async () => {
-      const list = "cd /proc/$$; echo fd/*; cat <&3; grep -ao log.level=debug environ";
-      const caller = ["sh", "-c", 'echo host > hosts; exec env log.level=debug "$@" 3< hosts 7< hosts', "sh"];
+    await t.step("gives each nested lock its own descriptor", async () => {
+      const inner = shellLine(lockCommand(["elect"], HOLDER));
+      const leaving = shellLine(lockCommand(["lock", "--leave-running"], HOLDER));
+      await using wrapper = startReporting(
+        folder,
+        lockCommand(["lock"], `${HOLDER}; ${inner} 2>&-; ${leaving}`),
+      );
+      const message = await findWaitMessage(wrapper);
+      // The outer lock is held by its own orphan and the one that was left, but not by the inner locks' helpers.
+      const [own, , left] = wrapper.lines;
+      assertEquals(message?.match(/\d+ \(\w+\)/g)?.sort(), [`${own} (sleep)`, `${left} (sleep)`].sort());
+    });
+
+    await t.step("passes on the caller's descriptors, one more, and variables of any name", async () => {
+      const passed = [3, 4, 5, 6, 7, 8, 9, 189];
+      for (const fd of passed) Deno.writeTextFileSync(`${folder}/${fd}`, `file ${fd}\n`);
+      const list = `cd /proc/$$; echo fd/*; cat fd/[3-9] fd/189; grep -ao log.level=debug environ`;
+      const opens = passed.map((fd) => `${fd}< ${fd}`).join(" ");
+      const caller = ["bash", "-c", `exec env log.level=debug TMPDIR=/nonexistent "$@" ${opens}`, "bash"];
       await using direct = startCommand(folder, [...caller, "/bin/sh", "-c", list]);
       await using wrapper = startCommand(folder, [...caller, ...lockCommand(["lock"], list)]);
       await Promise.all([direct.allExited(), wrapper.allExited()]);
-      assertEquals(wrapper.lines, direct.lines);
+      assertEquals(wrapper.lines, direct.lines.with(0, direct.lines[0]!.replace("fd/189", "fd/188 fd/189")));
+      assertEquals(wrapper.lines.slice(1), [...passed.map((fd) => `file ${fd}`), "log.level=debug"]);
+    });
+
+    await t.step("chooses a descriptor below the limit on open files", async () => {
+      await using wrapper = startReporting(folder, [
+        "prlimit",
+        "--nofile=128",
+        ...lockCommand(["lock"], HOLDER),
+      ]);
+      assertMatch(await findWaitMessage(wrapper) ?? "", /\(sleep\)/);
     });
 
     await t.step("spares the caller and its other children, whatever marks it can set", async () => {
@@ -260,7 +436,11 @@ if (clusterFolder === undefined) {
     });
 
     await t.step("takes neither an older process nor a reused pid for a descendant", async () => {
-      const matchingAll = await findLiveProcesses([], { variable: "PATH", limit: "unlimited" });
+      const matchingAll = await findLiveProcesses([], {
+        variable: "PATH",
+        limit: "unlimited",
+        pipeInode: undefined,
+      });
       assertEquals(matchingAll.filter(({ pid }) => pid === 1), []);
       assertEquals(await findLiveProcesses([{ pid: Deno.pid, startTime: "1" }]), []);
     });

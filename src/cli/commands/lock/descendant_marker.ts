@@ -1,14 +1,14 @@
 /**
- * What a program's descendants inherit, so that they can be found after their parent has exited: an
- * environment variable and, on Linux, a soft resource limit with a random value. A process loses the variable
- * if it sets its title or is given another environment, but only a new login tends to reset limits.
+ * What a program's descendants inherit, so that they can be found after their parent has exited: a descriptor
+ * and a soft resource limit with a random value, both on Linux only, and an environment variable.
  *
- * An open file, as with flock(1), would take one of the program's descriptors, and Python and Node close it
- * in their children.
+ * No one of them is enough. Python closes the descriptor in its children, a process loses the variable if it
+ * sets its title or is given another environment, and a new login resets both the variable and the limit.
  *
  * @module
  */
-import { type Marks, shellCommand } from "./process_tree.ts";
+import type { LockPipe } from "./lock_pipe.ts";
+import { type Marks, runShellSync } from "./process_tree.ts";
 
 /**
  * The limits that can carry a mark, one for each level of nested locks. Linux does not enforce the first two,
@@ -31,16 +31,26 @@ export class DescendantMarker implements Marks {
   #limit = this.#original &&
     `${MIN_MARK + crypto.getRandomValues(new BigUint64Array(1))[0]! % (9n * MIN_MARK)}`;
 
+  /** @param pipe the descriptor to pass on, if this system has one */
+  constructor(readonly pipe: LockPipe | undefined) {}
+
   get limit(): string | undefined {
     return this.#limit;
   }
 
+  get pipeInode(): string | undefined {
+    return this.pipe?.isOpen ? this.pipe.inode : undefined;
+  }
+
   /**
-   * Starts a program with both marks. This process takes the limit for that moment, because a shell that set
+   * Starts a program with the marks. This process takes the limit for that moment, because a shell that set
    * it for the program would drop variables with names such as `log.level`.
    */
   spawn(program: string, options: Deno.CommandOptions): Deno.ChildProcess {
-    const command = new Deno.Command(program, { ...options, env: { ...options.env, [this.variable]: "1" } });
+    const env = { ...options.env, [this.variable]: "1" };
+    const command = new Deno.Command(program, { ...options, ...this.pipe?.programOptions, env });
+    using cleanup = new DisposableStack();
+    cleanup.defer(() => this.pipe?.closeOwnEnd());
     if (this.#original === undefined || this.#limit === undefined) return command.spawn();
     setSoftLimit({ ...this.#original, value: this.#limit });
     try {
@@ -71,11 +81,5 @@ function setSoftLimit({ resource, value }: SoftLimit): boolean {
 
 /** Runs util-linux's `prlimit` on this process. Returns its output, or undefined if it fails. */
 function runPrlimit(...args: string[]): string | undefined {
-  try {
-    const { success, stdout } = shellCommand('exec prlimit "$@"', [`--pid=${Deno.pid}`, ...args])
-      .outputSync();
-    return success ? new TextDecoder().decode(stdout) : undefined;
-  } catch {
-    return undefined; // no shell, or the process limit is reached
-  }
+  return runShellSync('exec prlimit "$@"', [`--pid=${Deno.pid}`, ...args]);
 }

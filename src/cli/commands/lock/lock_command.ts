@@ -13,9 +13,11 @@ import { DATABASE } from "../../options.ts";
 import type { CommandLine } from "../../self.ts";
 import { duration, HOUR_MS } from "../../values.ts";
 import { openDatabase } from "../client/connection.ts";
+import { DescendantMarker } from "./descendant_marker.ts";
+import { LockPipe } from "./lock_pipe.ts";
 import { ProcessGuard } from "./process_guard.ts";
 import { SHELL } from "./process_tree.ts";
-import { type OrphanPolicy, RunningProgram } from "./running_program.ts";
+import { type OrphanPolicy, type ProgramListener, RunningProgram } from "./running_program.ts";
 import { SignalRelay } from "./signal_relay.ts";
 import { requirePosix } from "../../../platform/operating_system.ts";
 
@@ -55,8 +57,8 @@ const lock = defineClientCommand({
   name: "lock",
   summary: "run a program while holding a distributed lock",
   usage: ["lock NAME [--max-wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
-  details: `On Linux, the lock is held until the program and its descendants have exited, except daemons
-(those in another session), which are left running unless a signal ends the program.
+  details: `On Linux, descendants hold the lock too: those that keep the descriptor they inherit, as with
+flock(1), and those in drafty's session. The rest are left running, unless a signal ends the program.
 
 Exits with the program's exit code, 8 if the wait timed out, or 9 if the lock was lost. When the lock is
 lost, the program and its descendants receive SIGTERM, then SIGKILL. If drafty dies, even by SIGKILL, a
@@ -174,15 +176,16 @@ async function runWhileHeld(
   { program, args }: CommandLine,
   signals: SignalRelay,
 ): Promise<number> {
-  const guard = startGuard();
-  const child = start({ program, args }, held.fencingToken, guard);
-  const running = new RunningProgram(child, guard, (signal, pids) => {
-    const outcome = held.signal.aborted ? "runs on without the lock" : "runs on";
+  await using cleanup = new AsyncDisposableStack();
+  const guard = startGuard(cleanup);
+  const { pipe } = guard.marker;
+  if (pipe !== undefined && pipe.inode === undefined) {
     io.err(
-      `drafty: not permitted to send ${signal} to pid ${pids.join(", ")}, so ${program} ${outcome}; ` +
-        "run drafty lock as the same user as its program\n",
+      `drafty: /proc does not show drafty's descriptors, so children of ${program} may outlive the lock\n`,
     );
-  });
+  }
+  const child = start({ program, args }, held.fencingToken, guard);
+  const running = new RunningProgram(child, guard, createListener(io, program, held));
   signals.forwardTo((signal, isFromTerminal) => running.forward(signal, isFromTerminal));
   let termination: Promise<void> | undefined;
   const terminate = () => {
@@ -191,18 +194,46 @@ async function runWhileHeld(
   };
   if (held.signal.aborted) terminate();
   else held.signal.addEventListener("abort", terminate);
-  const code = await running.exitCode(
-    orphans,
-    (pids) => io.err(`holding the lock until these child processes of ${program} exit: ${pids.join(", ")}\n`),
-  );
+  const code = await running.exitCode(orphans);
   held.signal.removeEventListener("abort", terminate);
   await (termination ?? guard.dismiss());
   return held.signal.aborted ? EXIT_CODES.lockLost : code;
 }
 
-function startGuard(): ProcessGuard {
+/** Returns a listener that reports on standard error. */
+function createListener(io: ClientContext["io"], program: string, held: Lock): ProgramListener {
+  const runsOn = () => held.signal.aborted ? "runs on without the lock" : "runs on";
+  const fix = "run drafty lock as the same user as its program";
+  return {
+    onWaiting(holders, isEnding) {
+      const list = holders.map(({ pid, name }) => name === "" ? pid : `${pid} (${printable(name)})`).join(
+        ", ",
+      );
+      const subject = holders.length > 0
+        ? `these child processes of ${program} exit: ${list}`
+        : `a child process of ${program} exits, which this user cannot see`;
+      io.err(`holding the lock until ${subject}${isEnding ? "" : "; --leave-running would not wait"}\n`);
+    },
+    onDenied(signal, pids) {
+      io.err(
+        `drafty: not permitted to send ${signal} to pid ${
+          pids.join(", ")
+        }, so ${program} ${runsOn()}; ${fix}\n`,
+      );
+    },
+    onNotFound() {
+      io.err(
+        `drafty: cannot find a process that has the lock's descriptor, so ${program} ${runsOn()}; ${fix}\n`,
+      );
+    },
+  };
+}
+
+/** Starts the helper processes. `cleanup` stops the one that reads the lock's pipe. */
+function startGuard(cleanup: AsyncDisposableStack): ProcessGuard {
   try {
-    return new ProcessGuard();
+    const pipe = Deno.build.os === "linux" ? cleanup.use(new LockPipe()) : undefined;
+    return new ProcessGuard(new DescendantMarker(pipe));
   } catch (error) {
     throw new UsageError(
       `cannot start the guard process: ${errorMessage(error)}; lock needs to run ${SHELL}`,

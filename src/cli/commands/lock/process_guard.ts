@@ -8,15 +8,16 @@
  *
  * @module
  */
-import { DescendantMarker } from "./descendant_marker.ts";
-import { formatProcessIds, type ProcessId, shellCommand, WALK_SCRIPT } from "./process_tree.ts";
+import type { DescendantMarker } from "./descendant_marker.ts";
+import { formatMarks, formatProcessIds, type ProcessId, shellCommand, WALK_SCRIPT } from "./process_tree.ts";
 
 /**
  * The guard's shell script, which kills the tracked processes and their descendants when its input closes,
  * unless it has read the line "dismiss". Any other line, `LIMIT,PROCESSES`, replaces the marked limit and the
  * tracked processes. All processes are stopped before any is killed: otherwise they could fork during the
- * walk of the process tree, or be reparented out of its reach. The variable named by $1 and the limit in $2
- * find processes that are already orphaned, and the program itself if drafty died before reporting its pid.
+ * walk of the process tree, or be reparented out of its reach. The variable named by $1, the limit in $2 and
+ * the pipe in $3 find processes that are already orphaned, and the program itself if drafty died before
+ * reporting its pid.
  */
 const GUARD_SCRIPT = `
 ${WALK_SCRIPT}
@@ -29,7 +30,7 @@ visit() { kill -s STOP "$1"; }
 for pass in 1 2 3 4 5 6 7 8; do
   found=
   walk $roots
-  walk_marked "$1" "$limit"
+  walk_marked "$1" "$limit" "$3"
   [ "$found" = "$roots" ] && break
   roots=$found
 done
@@ -38,7 +39,7 @@ kill -s KILL $found
 
 export class ProcessGuard {
   /** How the guard finds the program and its orphans. Start the program with it. */
-  readonly marker: DescendantMarker = new DescendantMarker();
+  readonly marker: DescendantMarker;
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
 
@@ -46,8 +47,9 @@ export class ProcessGuard {
    * Starts the guard process. Create the guard before starting the program, so that the program never runs
    * unguarded.
    */
-  constructor() {
-    this.#process = shellCommand(GUARD_SCRIPT, [this.marker.variable, this.marker.limit ?? ""], {
+  constructor(marker: DescendantMarker) {
+    this.marker = marker;
+    this.#process = shellCommand(GUARD_SCRIPT, formatMarks(marker), {
       stdin: "piped",
       stdout: "null",
       detached: true, // survives signals to our process group

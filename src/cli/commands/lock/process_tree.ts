@@ -13,6 +13,10 @@ export interface ProcessId {
 }
 
 export interface LiveProcess extends ProcessId {
+  /** The name of its program. Empty without /proc. */
+  readonly name: string;
+  /** Whether a search for `Marks.pipeInode` found that it has the pipe, or could not see its descriptors. */
+  readonly mayHavePipe: boolean;
   /** Whether it is in another session than this process. Always false without /proc. */
   readonly isDaemon: boolean;
 }
@@ -23,6 +27,8 @@ export interface Marks {
   readonly variable: string;
   /** The value of a soft resource limit, if one could be set. */
   readonly limit: string | undefined;
+  /** The inode number of a pipe whose write end they have, if any process still has it. */
+  readonly pipeInode: string | undefined;
 }
 
 /**
@@ -31,12 +37,14 @@ export interface Marks {
  * with --allow-all. On Linux it uses only builtins. The `children` files are a kernel option; without them it
  * scans all processes. The /proc of another PID namespace is ignored, since its numbers mean other processes.
  *
- * `walk_marked VARIABLE [LIMIT]` walks the processes that have either of the `Marks`, and needs `grep`. It
- * looks for the limit twice, because a process may fork and exit between being listed and being checked. A
- * process that is older than drafty cannot be a descendant, whatever its marks.
+ * `walk_marked VARIABLE LIMIT INODE` walks the processes that have one of the `Marks`, and collects those
+ * that have the pipe in `$writers`. It needs `grep` and `ls`, which only reads the links to open files:
+ * following them could hang on a network file system. It looks for the limit twice, because a process may
+ * fork and exit between being listed and being checked. A process that is older than drafty cannot be a
+ * descendant, whatever its marks.
  */
 export const WALK_SCRIPT = `
-found= source=ps own_session= parent_started=0
+found= writers= source=ps own_session= parent_started=0
 read_stat() {
   stat=
   # The name may contain newlines, so the fields are on the last line.
@@ -87,22 +95,35 @@ walk() {
     walk $children
   done
 }
+walk_newer() {
+  read_stat "$1" && [ "$started" -ge "$parent_started" ] && walk "$1"
+}
 walk_matching() {
   for file in $(grep -lF "$2" /proc/[0-9]*/"$1"); do
     file=\${file#/proc/}
-    file=\${file%/*}
-    read_stat "$file" && [ "$started" -ge "$parent_started" ] && walk "$file"
+    walk_newer "\${file%/*}"
+  done
+}
+walk_writers() {
+  # ls prints each folder's heading, reduced here to the pid, and then its links, reduced to "l" per write end.
+  for word in $(ls -n /proc/[0-9]*/fd | grep -oE "^/proc/[0-9]+|^l.w.* -> pipe:.$1.$" | grep -oE "[0-9]+$|^l"); do
+    case $word in
+      l) writers="$writers $owner"; walk_newer "$owner" ;;
+      *) owner=$word ;;
+    esac
   done
 }
 walk_marked() {
   [ $source = proc ] || return
   walk_matching environ "$1="
   [ -z "$2" ] || for attempt in 1 2; do walk_matching limits " $2 "; done
+  [ -z "$3" ] || walk_writers "$3"
 }`;
 
 /**
  * Returns the command that runs a helper script. The script ignores the signals that are meant for a program
- * in the same process group, and finds the system's tools whatever the caller's PATH.
+ * in the same process group, and finds the system's tools whatever the caller's PATH. Their output does not
+ * depend on the caller's language or preferences.
  */
 export function shellCommand(
   script: string,
@@ -112,11 +133,28 @@ export function shellCommand(
   const preamble = "trap '' HUP INT QUIT TERM USR1 USR2 ALRM; PATH=/usr/bin:/bin:$PATH";
   return new Deno.Command(SHELL, {
     args: ["-c", `${preamble}\n${script}`, "lock-guard", ...args],
+    // With this style, a newline in the name of an open file cannot forge a line of `ls`.
+    env: { LC_ALL: "C", QUOTING_STYLE: "escape" },
     stdin: "null",
     stdout: "piped",
     stderr: "null",
     ...options,
   });
+}
+
+/** Runs a helper script. Returns its output, or undefined if it fails. */
+export function runShellSync(script: string, args: readonly string[]): string | undefined {
+  try {
+    const { success, stdout } = shellCommand(script, args).outputSync();
+    return success ? new TextDecoder().decode(stdout) : undefined;
+  } catch {
+    return undefined; // no shell, or the process limit is reached
+  }
+}
+
+/** Formats marks as the arguments of `walk_marked`. */
+export function formatMarks({ variable, limit = "", pipeInode = "" }: Marks): string[] {
+  return [variable, limit, pipeInode];
 }
 
 /** Formats processes as the arguments of `walk`. */
@@ -137,18 +175,28 @@ export async function processTree(...pids: readonly number[]): Promise<number[]>
 export async function findLiveProcesses(roots: readonly ProcessId[], marks?: Marks): Promise<LiveProcess[]> {
   if (roots.length === 0 && marks === undefined) return [];
   const script = `${WALK_SCRIPT}
-visit() { [ "$session" = "$own_session" ] && echo "$1 $started same" || echo "$1 $started other"; }
+visit() {
+  name= daemon=0
+  [ $source = proc ] && read -r name < "/proc/$1/comm"
+  [ "$session" = "$own_session" ] || daemon=1
+  printf '%s\\n' "process $1 $started $daemon $name"
+}
 walk $1
-[ -z "$2" ] || walk_marked "$2" "$3"`;
+[ -z "$2" ] || walk_marked "$2" "$3" "$4"
+# The link to a process's root is hidden from the same users as its descriptors.
+[ -z "$4" ] || for pid in $found; do [ -e "/proc/$pid/root" ] || writers="$writers $pid"; done
+for pid in $writers; do echo "writer $pid"; done`;
   try {
-    const args = [formatProcessIds(roots), marks?.variable ?? "", marks?.limit ?? ""];
-    const { stdout } = await shellCommand(script, args).output();
-    return [...new TextDecoder().decode(stdout).matchAll(/^(\d+) (\S*) (same|other)$/gm)]
-      .map(([, pid, startTime = "", session]) => ({
-        pid: Number(pid),
-        startTime,
-        isDaemon: session === "other",
-      }));
+    const args = [formatProcessIds(roots), ...marks ? formatMarks(marks) : []];
+    const lines = new TextDecoder().decode((await shellCommand(script, args).output()).stdout).split("\n");
+    const writers = new Set(lines.filter((line) => line.startsWith("writer ")));
+    return lines.flatMap((line) => {
+      const [, pid, startTime = "", daemon, name = ""] = /^process (\d+) (\S*) ([01]) (.*)$/s.exec(line) ??
+        [];
+      if (pid === undefined) return [];
+      const mayHavePipe = writers.has(`writer ${pid}`);
+      return { pid: Number(pid), startTime, name, mayHavePipe, isDaemon: daemon === "1" };
+    });
   } catch {
     return []; // no shell, or the process limit is reached
   }
