@@ -66,8 +66,9 @@ function isSimulation(link: URLSearchParams): boolean {
 /**
  * Returns the time of a violation's cause: the wrong decision after which the violation happens even if every
  * later decision is correct. A binary search replays the run to find it, since the latest wrong decision may
- * be harmless, or belong to another bug. A run of the simulator is too long for that, and gets the latest.
+ * be harmless, or belong to another bug.
  *
+ * @param fragment the link of a lesson. A run of the simulator is too long to replay so often.
  * @param decisionsMs the times of the wrong decisions up to the violation, in order; at least one
  */
 export function findCause(fragment: string, violation: Violation, decisionsMs: readonly number[]): number {
@@ -77,7 +78,7 @@ export function findCause(fragment: string, violation: Violation, decisionsMs: r
     recordLesson(link, violation.atMs + VIOLATION_DELAY_MS, { bugEndMs }).violations
       .some((each) => identify(each) === identify(violation));
   let last = decisionsMs.length - 1;
-  for (let first = isSimulation(link) ? last : 0; first < last;) {
+  for (let first = 0; first < last;) {
     const middle = (first + last) >>> 1;
     if (isInevitable(decisionsMs[middle])) last = middle;
     else first = middle + 1;

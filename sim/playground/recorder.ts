@@ -260,7 +260,10 @@ export class Recorder {
     const before = this.#nodes.get(host);
     const isWiped = view === undefined && host.disk.paths().length === 0;
     const hasSlowDisk = host.diskFaults.syncMs >= MIN_SLOW_SYNC_MS;
-    const hasSameFaults = before?.state.isPaused === isPaused && before.state.hasSlowDisk === hasSlowDisk;
+    // An error's parenthesis lists the usual causes in production, which do not apply here.
+    const stopReason = host.stopReason?.replace(/ \(possible causes: .*\)/, "");
+    const hasSameFaults = before?.state.isPaused === isPaused && before.state.hasSlowDisk === hasSlowDisk &&
+      before.state.stopReason === stopReason;
     // A server returns the same view until its next input.
     if (hasSameFaults && before.view === view && !isWiped) return before.state;
     const { hardState, durable } = this.#world.checker.diskOf(id);
@@ -274,6 +277,7 @@ export class Recorder {
     const state: NodeState = {
       id,
       role: isLearner ? "learner" : view?.role ?? "down",
+      stopReason,
       isPaused,
       hasSlowDisk,
       currentTerm,

@@ -103,6 +103,8 @@ export interface NodeState {
   readonly id: number;
   /** A Raft role, "learner" or "down". A node that is down shows what is on its disk. */
   readonly role: string;
+  /** If the node is down because it stopped itself, why it did. */
+  readonly stopReason: string | undefined;
   readonly isPaused: boolean;
   readonly hasSlowDisk: boolean;
   readonly currentTerm: number;

@@ -183,8 +183,8 @@ export function Client(view) {
   );
 }
 
-/** @param {View} view */
-export function Playback({ player, recording, showsAll }) {
+/** @param {Pick<View, "player">} props */
+export function CopyLink({ player }) {
   const [isCopied, setCopied] = useState(false);
   const copy = async () => {
     player.seek(player.nowMs);
@@ -196,6 +196,11 @@ export function Playback({ player, recording, showsAll }) {
       prompt("Copy this link:", player.url); // there is no clipboard on a plain HTTP origin
     }
   };
+  return button(isCopied ? "Copied" : "Copy link", copy);
+}
+
+/** @param {View} view */
+export function Playback({ player, recording, showsAll }) {
   /** @param {{ currentTarget: HTMLInputElement }} event */
   const onInput = ({ currentTarget }) => player.seek(currentTarget.valueAsNumber);
   /** @param {string} label @param {string} key @param {string} d @param {() => unknown} onClick */
@@ -233,7 +238,6 @@ export function Playback({ player, recording, showsAll }) {
       h("span", { class: "clock" }, time),
     ),
     dropdown("Speed", player.speed, SPEEDS, (speed) => player.speed = speed),
-    showsAll && button(isCopied ? "Copied" : "Copy link", copy),
     h("p", { class: "busy", role: "status" }, player.isSlow ? "Replaying the run…" : null),
   );
 }

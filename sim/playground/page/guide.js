@@ -4,10 +4,9 @@
  * @module
  */
 import { h } from "preact";
-import { useLayoutEffect } from "preact/hooks";
 import { findDecisions } from "./player.js";
 import { button, card, findLeader, formatTime } from "./widgets.js";
-/** @import { LessonInfo, Recording, Source } from "../recording.ts" */
+/** @import { LessonInfo, Recording, Source, Violation } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
 /** @param {{ recording: Recording }} props */
@@ -35,12 +34,12 @@ export function Guide(view) {
   const isLesson = lesson?.section !== undefined;
   const hasIntervened = isLesson && player.link.has("do");
   const text = narrate(view, count, hasIntervened);
-  useLayoutEffect(() => revealSubject(text), [text]);
   const { rule, section, source } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
   const showCode = h("button", { class: "quiet", popovertarget: "source" }, "Show the code");
   const previous = captions[count - 2];
   const next = captions[count];
   const nextLesson = lessons[lessons.findIndex(({ name }) => name === lesson?.name) + 1] ?? lessons[0];
+  const ruleLabel = !frame.bug ? "Rule" : frame.bug === lesson?.name ? "Broken rule" : "Rule switched off";
   const isFixed = player.link.has("fixed");
   /** @param {string} lesson */
   const open = (lesson) => () => location.hash = `lesson=${lesson}`;
@@ -80,7 +79,7 @@ export function Guide(view) {
     rule && h(
       "div",
       { class: "rule" },
-      h("p", null, h("b", null, `${frame.bug ? "Broken rule" : "Rule"} (${section}): `), rule),
+      h("p", null, h("b", null, `${ruleLabel} (${section}): `), rule),
       showCode,
     ),
     source && sourcePopover(source, frame.bug !== undefined),
@@ -92,12 +91,17 @@ export function Guide(view) {
  * @param {View} view @param {number} count of the captions so far @param {boolean} hasIntervened in a lesson
  */
 function narrate(view, count, hasIntervened) {
-  const { player, recording: { captions, reviews, lesson, violations } } = view;
+  const { player, frame, recording: { captions, reviews, lesson, violations } } = view;
   if (lesson && player.hasEnded) {
     const reason = violations.at(-1)?.atMs === player.nowMs
       ? "The run cannot continue after this violation."
       : "The run has reached its limit of five simulated minutes.";
     return `${reason} Drag the timeline back to try something else.`;
+  }
+  const stopped = frame.nodes.find(({ stopReason }) => stopReason);
+  if (lesson && stopped && !player.traced) {
+    return `Node ${stopped.id} has stopped itself: ${stopped.stopReason}. ` +
+      "A drafty node would rather be down than give a wrong answer.";
   }
   const takenOver = "Press Play (▶) to see what happens, or drag the timeline back and try something else.";
   const caption = captions[lesson?.section ? count - 1 : 0]?.text;
@@ -110,23 +114,6 @@ function narrate(view, count, hasIntervened) {
     (captions.length === 0
       ? `You have taken over. ${takenOver}`
       : "The cluster is being set up for the lesson.");
-}
-
-/**
- * On a phone, the guide stays at the top. Scrolls the logs, and any controls below them, into view. If the
- * guide's text is about the rings, the nodes take precedence.
- * @param {string} text
- */
-function revealSubject(text) {
-  const guide = document.querySelector(".guide");
-  if (guide === null || getComputedStyle(guide).position !== "sticky") return;
-  for (const part of [".cluster", ".scroller", ".client form", ".faults:not(:empty)"]) {
-    reveal(document.querySelector(part));
-  }
-  // An alarm and the logs that it is about matter more than the controls.
-  const alarm = document.querySelector(".alarm");
-  if (alarm) [document.querySelector(".scroller"), alarm].forEach((part) => reveal(part));
-  if (/\brings?\b/.test(text)) reveal(document.querySelector(".cluster"));
 }
 
 /** The code that a lesson is about. @param {Source} source @param {boolean} hasBug */
@@ -190,31 +177,57 @@ function reveal(element) {
 }
 
 /**
- * A banner that shows the latest invariant violation, and the bug's wrong decision if playback is paused on
- * one. It offers to go back to that violation's cause, where it shows the violation that was traced.
+ * A banner with the violations of the latest step that had any, or with the bug's wrong decision if playback
+ * is paused on one. It shows both together only once a replay has traced the one to the other.
  *
  * @param {View} view
  */
-export function Alarm({ player, recording, frame }) {
-  const violations = recording.violations.filter(({ atMs }) => atMs <= player.nowMs);
-  const isNarrated = violations.every(({ atMs }) => atMs <= (recording.captions.at(-1)?.atMs ?? 0));
-  // A lesson stays with the violation that its caption describes. Of simultaneous violations, the one that is
-  // found first usually leads to the others.
-  const latest = violations.find(({ invariant }) => isNarrated && invariant === recording.lesson?.harm) ??
-    violations.find(({ atMs }) => atMs === violations.at(-1)?.atMs);
-  const decision = player.isPlaying ? undefined : frame.events.find(({ kind }) => kind === "bug");
-  const { traced } = player;
-  const shown = traced ?? latest;
-  const mayHaveOtherCause = latest && !traced &&
-    findDecisions(recording, latest).some((atMs) => atMs !== frame.atMs);
-  const when = traced && traced.atMs > frame.atMs && `Later, at ${formatTime(traced.atMs)}, `;
-  return (shown || decision) &&
-    h(
-      "div",
-      // Playback stops at a violation, and the reason may be scrolled out of view.
-      { class: "alarm", role: "alert", ref: traced || latest?.atMs === player.nowMs ? reveal : null },
-      decision && h("p", null, h("b", null, "The bug acts in this step: "), decision.text, "."),
-      shown && h("p", null, when, h("b", null, `${shown.title} is violated: `), shown.text, "."),
-      mayHaveOtherCause && button("Go back to the cause", () => player.seekCause(latest)),
-    );
+export function Alarm(view) {
+  const { player: { traced, isPlaying, nowMs }, recording: { captions }, frame } = view;
+  const decision = frame.events.find(({ kind }) => kind === "bug");
+  const decisionLine = decision &&
+    h("p", null, h("b", null, "The bug acts in this step: "), decision.text, ".");
+  /** @param {boolean} isNew @param {import("preact").ComponentChildren[]} lines */
+  const banner = (isNew, ...lines) =>
+    // Playback stops at a violation, and the reason may be scrolled out of view.
+    h("div", { class: "alarm", role: "alert", ref: isNew ? reveal : null }, ...lines);
+  if (traced) {
+    const when = traced.atMs > frame.atMs && `Later, at ${formatTime(traced.atMs)}, `;
+    return banner(true, decisionLine, h("p", null, when, formatViolation(traced)));
+  }
+  const violations = findLatestViolations(view);
+  const violatedMs = violations[0]?.atMs;
+  const isAboutViolation = violatedMs === frame.atMs || violatedMs && captions.at(-1)?.atMs === nowMs;
+  if (decision && !isPlaying && !isAboutViolation) return banner(false, decisionLine);
+  return violations.length > 0 && banner(
+    violatedMs === nowMs,
+    violations.map((violation) =>
+      h("p", null, formatViolation(violation), " ", causeButton(view, violation))
+    ),
+  );
+}
+
+/**
+ * The violations of the latest step that had any. A lesson stays with the step that its caption describes.
+ * @param {View} view
+ */
+function findLatestViolations({ player, recording: { violations, captions, lesson } }) {
+  const past = violations.filter(({ atMs }) => atMs <= player.nowMs);
+  const isNarrated = past.every(({ atMs }) => atMs <= (captions.at(-1)?.atMs ?? 0));
+  const latest = past.find(({ invariant }) => isNarrated && invariant === lesson?.harm) ?? past.at(-1);
+  return past.filter(({ atMs }) => atMs === latest?.atMs);
+}
+
+/** @param {Violation} violation */
+function formatViolation({ title, text }) {
+  return [h("b", null, `${title} is violated: `), text, "."];
+}
+
+/** @param {View} view @param {Violation} violation */
+function causeButton({ player, recording, frame }, violation) {
+  const lastMs = findDecisions(recording, violation).at(-1);
+  if (lastMs === undefined) return null;
+  if (recording.lesson) return button("Go back to the cause", () => player.seekCause(violation));
+  // A run of the simulator cannot be traced, and the latest wrong decision need not be the cause.
+  return lastMs !== frame.atMs && button("Go back to the last wrong decision", () => player.seek(lastMs));
 }

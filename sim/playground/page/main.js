@@ -5,7 +5,7 @@
  */
 import { Fragment, h, render } from "preact";
 import { useMemo } from "preact/hooks";
-import { AddMember, Client, Faults, Playback } from "./controls.js";
+import { AddMember, Client, CopyLink, Faults, Playback } from "./controls.js";
 import { Diagram } from "./diagram.js";
 import { Alarm, Guide, Lessons } from "./guide.js";
 import { Events, Headline, Inspector, Invariants, Logs, Step } from "./panels.js";
@@ -90,8 +90,13 @@ function draw() {
       null,
       h("p", { class: "brand" }, h("b", null, "drafty"), " playground"),
       h("h1", null, title),
-      recording && h(Lessons, { recording }),
-      recording?.lesson && button("All controls", toggleAll, { "aria-pressed": showsAll }),
+      recording && h(
+        "div",
+        { class: "row" },
+        h(Lessons, { recording }),
+        recording.lesson && button("All controls", toggleAll, { "aria-pressed": showsAll }),
+        h(CopyLink, { player }),
+      ),
     ),
     recording && frame ? h(Panels, { player, recording, frame, showsAll, selection, select }) : h(
       "main",

@@ -173,10 +173,8 @@ export class Player {
   #advance(byMs) {
     const { recording, nowMs } = this;
     if (recording === undefined || this.#isLoading) return;
-    // A lesson's captions already lead up to its violations.
-    const isNarrated = recording.captions.some(({ atMs }) => atMs > nowMs);
-    const stop = (isNarrated ? recording.captions : recording.violations).find(({ atMs }) => atMs > nowMs);
-    if (stop !== undefined && stop.atMs <= nowMs + byMs) return this.seek(stop.atMs);
+    const stopMs = findNextPause(recording, nowMs);
+    if (stopMs <= nowMs + byMs) return this.seek(stopMs);
     this.#moveTo(nowMs + byMs);
     if (this.nowMs < recording.endMs) return;
     if (recording.isFinal) this.seek(recording.endMs);
@@ -237,6 +235,22 @@ export class Player {
       if (location.hash === hash) history.replaceState(null, "", this.url);
     }, ADDRESS_DELAY_MS);
   }
+}
+
+/**
+ * The time at which playback next pauses by itself: at a caption, a violation or a node that stops itself.
+ * Infinity if there is none.
+ *
+ * @param {Recording} recording @param {number} afterMs
+ */
+function findNextPause({ captions, frames }, afterMs) {
+  /** @param {Frame} frame @param {number} at */
+  const isPause = ({ atMs, events, nodes }, at) =>
+    atMs > afterMs &&
+    (events.some(({ kind }) => kind === "violation") ||
+      nodes.some(({ stopReason }, i) => stopReason && !frames[at - 1]?.nodes[i]?.stopReason));
+  // A lesson's captions already lead up to its violations.
+  return (captions.find(({ atMs }) => atMs > afterMs) ?? frames.find(isPause))?.atMs ?? Infinity;
 }
 
 /** @param {Frame} frame */

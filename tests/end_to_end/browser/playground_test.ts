@@ -1,6 +1,6 @@
 /** Drives `drafty playground` as a new user would. `tests/sim/playground` checks the content of every lesson. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import type { Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { findMutant } from "../../../sim/mutants/mod.ts";
 import { BUGS } from "../../../sim/playground/bugs.ts";
 import { TOUR } from "../../../sim/playground/tour.ts";
@@ -93,8 +93,9 @@ browserTest(
     await page.keyboard.press("ArrowLeft");
     assertEquals(await read(), before);
 
+    await press("All controls");
     await press("Copy link");
-    await see(".playback", "Copied");
+    await see("header", "Copied");
     const link = await page.evaluate<string>("navigator.clipboard.readText()");
     await page.goto("about:blank");
     await page.goto(link);
@@ -207,7 +208,7 @@ browserTest(
 
     await page.goto(base);
     await see("h1", "Why Raft?");
-    assertEquals(await page.locator(":is(a, button, input, select):visible").count(), 8);
+    assertEquals(await page.locator(":is(a, button, input, select):visible").count(), 9);
     // The second caption explains these.
     assertEquals(await page.locator("tr.leader .cell span").allTextContents(), ["no-op", "config", "x=old"]);
     await assertAccessible(page, "first lesson");
@@ -303,7 +304,7 @@ playgroundTest("each violation stops playback and leads to its own cause", async
   await see(page, ".clock", "0.732 s");
   await see(page, ".alarm", /quorumIndex.*at 2\.271 s, Leader Completeness is violated: node 5/);
   await saveScreenshot(page, "playground-phone-cause", false);
-  for (const part of await page.locator(".alarm, .logs tbody th").all()) {
+  for (const part of await page.locator(".alarm, .cluster").all()) {
     assert(await isInView(part), await part.innerText());
   }
   await checkScreens(page, "cause");
@@ -317,14 +318,43 @@ playgroundTest("each violation stops playback and leads to its own cause", async
     await button(page, "Continue").click();
     await see(page, ".alarm", invariant);
   }
-  await see(page, ".alarm", "The bug acts in this step");
-  await button(page, "Go back to the cause").click();
+  await button(page, "Go back to the cause").first().click();
   await see(page, ".clock", "1.032 s");
 
   await open("lesson=votes-twice");
   await page.getByLabel("Timeline").press("End");
   await see(page, ".caption", "two leaders");
   await see(page, ".alarm", "Election Safety is violated");
+});
+
+playgroundTest("a stop shows all its violations, and blames only what was traced", async (page, open) => {
+  const twoBugs = "do=907+bug+commits-on-one&do=908+partition+1&do=909+put+1+x+a" +
+    "&do=940+bug+reads-without-quorum&do=1530+get+3+x&t=1580";
+  await open(twoBugs);
+  await button(page, "Continue").click();
+  await see(page, ".clock", "1.590 s"); // the second bug acts in this step, and does no harm
+  assertMatch(await page.locator(".alarm").innerText(), /^State Machine Safety is violated[^\n]*$/);
+  await see(page, ".rule", "Rule switched off");
+  await button(page, "Continue").click();
+  await see(page, ".clock", "1.620 s");
+  await checkScreens(page, "simultaneous");
+  await page.locator(".alarm p", { hasText: "Linearizability" }).getByRole("button").click();
+  await see(page, ".alarm", /quorumIndex.*at 1\.620 s, Linearizability is violated/);
+
+  // A run of the simulator is not traced.
+  await open("bug=votes-twice&t=999999");
+  assertEquals(await button(page, "Go back to the cause").count(), 0);
+  await button(page, "Go back to the last wrong decision").first().click();
+  await page.locator(".step .is-bug").waitFor();
+
+  await open(
+    "do=915+bug+no-consistency-check&do=916+partition+1&do=917+put+1+x+a&do=2248+partition+3&do=3115+heal&t=3500",
+  );
+  await button(page, "Continue").click();
+  await see(page, ".caption", /^Node 1 has stopped itself: .* diverged from the majority at entry 3 [^(]*$/);
+  await button(page, "Play").waitFor();
+  await open("do=1000+wipe+1&do=1000+wipe+2&do=1000+wipe+3&t=2000");
+  await see(page, ".caption", "Node 1 has stopped itself: too few intact nodes");
 });
 
 playgroundTest("the guide stays true whatever the user does", async (page, open) => {
@@ -371,7 +401,7 @@ playgroundTest("the guide stays true whatever the user does", async (page, open)
 });
 
 playgroundTest(
-  "the arrow keys step after a choice with the mouse, and a phone shows the rings",
+  "the arrow keys step after a choice with the mouse, and a phone keeps the nodes in view",
   async (page, open) => {
     await open("t=1000");
     for (const [label, value] of [["Bug", "votes-twice"], ["Speed", "0.1"]] as const) {
@@ -379,7 +409,7 @@ playgroundTest(
       await list.click();
       await page.keyboard.press("Escape"); // closes the options, and leaves the focus as a choice does
       await list.selectOption(value);
-      await see(page, ".rule", "Broken rule");
+      await see(page, ".rule", "Rule switched off");
       const time = await page.locator(".clock").innerText();
       await page.keyboard.press("ArrowRight");
       await page.locator(".clock", { hasNotText: time }).waitFor();
@@ -388,24 +418,29 @@ playgroundTest(
     for (const key of ["Shift+Tab", "Tab", "ArrowRight"]) await page.keyboard.press(key);
     assertEquals(await page.getByLabel("Speed").inputValue(), "0.25");
 
-    for (const [width, height] of [[390, 720], [375, 667]] as const) {
-      await page.setViewportSize({ width, height });
-      await open("t=1000");
-      await button(page, "Isolate the leader").click();
-      await see(page, ".caption", "Press “Put”");
-      assert(await isInView(button(page, "Put")));
-      await button(page, "Put").click();
-      await see(page, ".caption", "pending request");
-      await page.getByLabel("Timeline").fill("1100");
-      await see(page, ".caption", "Watch the election timers");
-      await saveScreenshot(page, `playground-phone-rings-${width}`, false);
-      assert(await isInView(page.locator(".cluster")), `${width}`);
-    }
+    await page.setViewportSize({ width: 375, height: 667 });
+    const assertInView = async (...parts: Locator[]) => {
+      for (const part of [page.locator(".cluster"), ...parts]) assert(await isInView(part), `${part}`);
+    };
+    await open("lesson=sandbox");
+    await assertInView(page.locator(".caption"), button(page, "Copy link"), button(page, "Put"));
+    await page.getByLabel("Timeline").fill("1000");
+    await button(page, "Isolate the leader").click();
+    await see(page, ".caption", "Press “Put”");
+    await button(page, "Put").click();
+    await see(page, ".caption", "pending request");
+    await page.getByLabel("Timeline").fill("3000");
+    await see(page, ".caption", /Node \d is the leader/);
+    await saveScreenshot(page, "playground-phone-new-leader", false);
+    await assertInView(page.locator(".caption"), page.locator(".operations li"));
+    assertEquals(await page.evaluate("scrollY"), 0);
+    await page.evaluate("scrollTo(0, document.body.scrollHeight)");
+    await assertInView(...await page.locator(".logs tbody th").all());
   },
 );
 
 playgroundTest(
-  "the keyboard plays and steps through every caption, and a phone shows its subject",
+  "the keyboard plays and steps through every caption, and a phone shows it with the nodes",
   async (page, open) => {
     await open("t=1000");
     await button(page, "Put").click();
@@ -427,7 +462,7 @@ playgroundTest(
     assert(await button(page, "Previous").isDisabled());
     await see(page, "button:focus", "Previous");
 
-    await page.setViewportSize({ width: 390, height: 720 });
+    await page.setViewportSize({ width: 375, height: 667 });
     await open("lesson=sandbox"); // a link to the lesson that is already open might change nothing
     for (const { name, title } of [...TOUR, ...BUGS]) {
       await page.evaluate(`location.hash = "lesson=${name}"`);
@@ -436,7 +471,7 @@ playgroundTest(
         if (position === "last") await page.getByLabel("Timeline").press("End");
         await saveScreenshot(page, `playground-phone-${name}-${position}`, false);
         for (
-          const part of await page.locator(".caption, .logs tbody th, .faults button, .client button").all()
+          const part of await page.locator(".cluster, .caption, .faults button, .client button").all()
         ) {
           assert(await isInView(part), `${name}, ${position} caption: ${await part.innerText()}`);
         }
