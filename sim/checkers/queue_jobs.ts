@@ -11,6 +11,7 @@ import {
   ByteReader,
   ByteWriter,
   compareBytes,
+  computePayloadChecksum,
   decodeQueueMessage,
   DELIVERIES,
   type Duplicate,
@@ -163,7 +164,7 @@ export class JobsModel {
   plan(enqueues: ReadonlyMap<number, Mutation>): Enqueue[] {
     const plan: Enqueue[] = [];
     for (const [position, { value, ttlMs }] of enqueues) {
-      const { controls, replacement, value: payload } = decodeQueueMessage(value)!;
+      const { controls, replacement, value: payload, encoding } = decodeQueueMessage(value)!;
       const [tenant = "", group = "", deduplicationId = ""] = [
         controls?.tenant,
         controls?.group,
@@ -177,7 +178,10 @@ export class JobsModel {
       const original = plan.find(({ job, kind }) => kind === "add" && isOriginal(job))?.job ??
         this.all.find(isOriginal);
       const common = { position, payload: payload.slice(), delayMs: ttlMs };
-      if (original && !(replacement && original.now.claim > 0)) {
+      // All payloads of the workload have one encoding.
+      const isChanged = original && replacement?.checksum !== undefined &&
+        replacement.checksum !== computePayloadChecksum({ value: original.payload, encoding });
+      if (original && !(replacement && original.now.claim > 0) && !isChanged) {
         const kind = target ? "update" : replacement ? "replace" : "duplicate";
         plan.push({ ...common, kind, job: original });
       } else if (target === undefined) {

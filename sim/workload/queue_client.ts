@@ -8,6 +8,8 @@
 import {
   ByteReader,
   type ClaimUpdate,
+  computePayloadChecksum,
+  decodeQueueMessage,
   KEY_VALUE_PAIR,
   type MessageId,
   type Mutation,
@@ -47,7 +49,11 @@ const ACTIONS: readonly ClaimUpdate["action"][] = [
  *
  * @param target a job whose message to replace instead
  */
-export function createJob(options: EnqueueOptions, message = 0, target?: MessageId): Mutation {
+export function createJob(
+  options: EnqueueOptions,
+  message = 0,
+  target?: Parameters<typeof createEnqueue>[4],
+): Mutation {
   const payload = encodePayload(message);
   return createEnqueue("", CHECKED_QUEUE, payload, { backoffScheduleMs: [200], ...options }, target);
 }
@@ -60,6 +66,8 @@ export class QueueClient {
   readonly #claims: Pick<ClaimUpdate, "id" | "claim">[] = [];
   /** The last few jobs that it has enqueued or claimed. */
   #ids: MessageId[] = [{ version: 1, position: 0 }];
+  /** Of the payloads with which it has enqueued those jobs. A change makes one outdated. */
+  readonly #checksums = new WeakMap<MessageId, number>();
   readonly #floodSteps: (() => void)[];
   #actionsBeforeFlood: number;
   #isStopped = false;
@@ -91,8 +99,9 @@ export class QueueClient {
     const group = encoder.encode(random.pick(GROUPS));
     if (this.#floodSteps.length > 0 && --this.#actionsBeforeFlood < 0) this.#floodSteps.shift()!();
     else if (roll < 0.23) this.#enqueue(Array.from({ length: 1 + random.below(3) }, () => this.#randomJob()));
-    else if (roll < 0.27) this.#enqueue([createJob({}, random.below(MAX_PAYLOAD), random.pick(this.#ids))]);
-    else if (roll < 0.85) this.#consume();
+    else if (roll < 0.27) {
+      this.#enqueue([createJob({}, random.below(MAX_PAYLOAD), this.#pickTarget(roll < 0.25))]);
+    } else if (roll < 0.85) this.#consume();
     else if (roll < 0.95) this.#configure(tenant);
     else if (roll < 0.97) {
       const action = random.pick(["retry", "delete"] as const);
@@ -103,6 +112,11 @@ export class QueueClient {
       if (roll < 0.985 && group.length > 0) this.#submit("purgeGroup", { ...QUEUE, group, state, limit: 5 });
       else this.#submit("purge", { ...QUEUE, tenant, group, state });
     }
+  }
+
+  #pickTarget(isConditional: boolean): { id: MessageId; checksum: number | undefined } {
+    const id = this.#random.pick(this.#ids);
+    return { id, checksum: isConditional ? this.#checksums.get(id) ?? 0 : undefined };
   }
 
   #enqueue(mutations: Mutation[]): void {
@@ -189,8 +203,10 @@ export class QueueClient {
     this.#client.submit(encodeOperation(number, schema, fields), (response) => {
       this.start();
       if (response === "unknown") return;
-      if (response.type === "SubmitResponse" && name === "atomic") {
-        this.#ids = [{ version: response.index, position: 0 }, ...this.#ids.slice(0, 3)];
+      if (response.type === "SubmitResponse" && "mutations" in fields) {
+        const id = { version: response.index, position: 0 };
+        this.#ids = [id, ...this.#ids.slice(0, 3)];
+        this.#checksums.set(id, computePayloadChecksum(decodeQueueMessage(fields.mutations[0]!.value)!));
       }
       if (response.type !== "ClaimResponse") return;
       for (const message of response.messages) {

@@ -360,7 +360,7 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
       }),
     ),
   queueTenants: (fields) =>
-    query(encodeStoreQuery("queueTenants", { ...ofTenant(fields), onlyHeld: false, limit: 1 })),
+    query(encodeStoreQuery("queueTenants", { ...ofTenant(fields), filter: "all", limit: 1 })),
   tenantStats: (fields) => query(encodeStoreQuery("tenantStats", ofTenant(fields))),
   tenantGroups: (fields) =>
     query(encodeStoreQuery("tenantGroups", { ...ofTenant(fields), onlyBlocked: false, limit: 1 })),

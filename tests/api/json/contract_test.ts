@@ -224,6 +224,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
   }
   await post(404, "cancel", { id });
   await post(404, "update", { id, json: 2 });
+  await post(412, "update", { id, json: 2, if_checksum: "00000000" });
   await post(200, "cancel", { id: (await post(200, "messages", job)).id });
   await post(200, "messages", { value: "later", delay_ms: 600_000 });
   assertEquals((await call(200, "GET /v1/queues/a%2Fb/stats?db=d")).delayed, 1);
@@ -294,7 +295,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
   for (const read of ["stats?", "settings?", "groups?", "messages?state=ready&"]) {
     await call(200, `GET /v1/queues/a/b/${read}db=d&tenant=t`);
   }
-  await call(200, "GET /v1/queues/612f62/tenants?db=d&key_encoding=hex&held&limit=1");
+  await call(200, "GET /v1/queues/612f62/tenants?db=d&key_encoding=hex&held&paused=false&limit=1");
   await post(200, "purge", { tenant, state: "all" });
   assertEquals((await call(200, "GET /v1/databases")).databases.map(({ db }: { db: string }) => db), [
     null,

@@ -1,6 +1,6 @@
 /** Long polls, scopes and paging of the queue operations. `contract_test.ts` calls each of them. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { connect, ForbiddenError, RpcClient } from "../../../src/client/mod.ts";
+import { connect, ForbiddenError, RequestError, RpcClient } from "../../../src/client/mod.ts";
 import { Converters } from "../../../src/api/http/limits/slicing.ts";
 import { errorReply } from "../../../src/api/json/errors.ts";
 import { createQueueOperations } from "../../../src/api/json/queues.ts";
@@ -91,7 +91,8 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
   assertEquals(await listAll(true), (await listAll(false)).toReversed());
   const lookUp = (name: string) =>
     cluster.json(`GET /v1/queues/${name}/messages/${first.messages[0].id}`, { as });
-  assertEquals(await lookUp("shop/a"), first.messages[0]);
+  const { checksum: _, ...found } = await lookUp("shop/a");
+  assertEquals(found, first.messages[0]);
   assertEquals([(await lookUp("shop/b")).code, (await lookUp("bank")).code], ["notFound", "forbidden"]);
   assertEquals((await cluster.json("GET /v1/queues/shop/a/messages/mistyped", { as })).code, "notFound");
   const json = { json: 1, keys_if_undelivered: ["bank/pin"] };
@@ -196,7 +197,7 @@ testOnLoopback("a JSON worker puts a job of the largest size off, and its status
   assertMatch((await post("postpone", { receipt })).error, /^delay_ms must be a number/);
   await post("postpone", { receipt, delay_ms: 7_200_000 });
   assertEquals((await post("acknowledge", { receipt })).code, "claimLost");
-  const { time, ...status } = await cluster.json(`GET /v1/queues/hooks/messages/${id}`);
+  const { time, checksum: _, ...status } = await cluster.json(`GET /v1/queues/hooks/messages/${id}`);
   assertEquals(status, {
     id,
     state: "delayed",
@@ -342,3 +343,46 @@ testOnLoopback(
     assertEquals((await queue.get(foreign))?.message, "old");
   },
 );
+
+testOnLoopback("of two changes that have read the same payload, only one takes effect", async () => {
+  await using cluster = await ApiCluster.start();
+  await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+  // A scoped token's command is encoded again by the node.
+  const update = (json: object) => cluster.send("POST /v1/queues/shop/mail/update", { as: "shop", json });
+  const queue = client.queue("shop/mail");
+  const { id } = await queue.enqueue("old");
+  const { checksum } = await cluster.json(`GET /v1/queues/shop/mail/messages/${id}`);
+  assertEquals((await queue.get(id))?.checksum, checksum);
+  const [response, isUpdated] = await Promise.all([
+    update({ id, json: "HTTP's", if_checksum: checksum }),
+    queue.update(id, "the library's", { ifChecksum: checksum }),
+  ]);
+  await response.body?.cancel();
+  const job = await queue.get(id);
+  assertEquals([response.status, job?.message], isUpdated ? [412, "the library's"] : [200, "HTTP's"]);
+
+  assertEquals(await queue.update(id, "late", { ifChecksum: checksum }), false);
+  assertEquals((await (await update({ id, json: 1, if_checksum: checksum })).json()).code, "conditionFailed");
+  assertEquals((await (await update({ id, json: 1, if_checksum: null })).json()).code, "badRequest");
+  const absent = undefined as unknown as string;
+  await assertRejects(() => queue.update(id, "blind", { ifChecksum: absent }), RequestError, "ifChecksum");
+  assertEquals(await queue.update(id, "newest", { ifChecksum: job!.checksum }), true);
+});
+
+testOnLoopback("a queue's backlog leaves out the jobs that are held back, and nothing else", async () => {
+  await using cluster = await ApiCluster.start();
+  await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+  const queue = client.queue("mail");
+  const hasBacklog = async () => (await cluster.json("GET /v1/queues/mail/stats")).backlog_age_ms !== null;
+  const answers = [];
+  for (
+    const step of [
+      () => queue.enqueue(1, { tenant: "a" }),
+      () => queue.tenant("empty").pause(),
+      () => queue.tenant("a").pause(),
+      () => queue.enqueue(2, { tenant: "b" }),
+      () => queue.pause(),
+    ]
+  ) answers.push(await step().then(hasBacklog));
+  assertEquals(answers, [true, true, false, true, false]);
+});

@@ -22,6 +22,8 @@ const COMMANDS: Features = {
   "purging a tenant": (client) => client.queue(QUEUE).tenant("a").purge(),
   "a timed pause": (client) => client.queue(QUEUE).pause({ forMs: 100 }),
   "updating a job": (client) => client.queue(QUEUE).update("00000000000000010000", "job"),
+  "a conditional update": (client) =>
+    client.queue(QUEUE).update("00000000000000010000", "job", { ifChecksum: "00000000" }),
   "replacing a duplicate": (client) =>
     client.queue(QUEUE).enqueue("job", { deduplication: { id: "a", until: "started", replace: true } }),
 };

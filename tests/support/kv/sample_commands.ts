@@ -100,6 +100,16 @@ export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
     "consume with a result",
     encodeStoreCommand("consume", consumeFields({ results: [{ position: 0, ...RESULT }] })),
   ],
+  [
+    "atomic enqueue with a conditional replacement",
+    atomic([
+      mutation(
+        "enqueue",
+        "k1",
+        queueMessage({}, {}, { ids: [{ version: 1, position: 0 }], writable: [], checksum: 0 }),
+      ),
+    ]),
+  ],
   ["configureQueue with a tenant limit", configureQueue("k", { tenantMaxJobs: 1 })],
   ["configureQueue with a timed pause", configureQueue("k", { pauseMs: 1 })],
 ]);

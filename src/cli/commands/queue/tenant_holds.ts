@@ -39,7 +39,7 @@ export async function nameHeldTenants(calls: StoreCalls, timeoutMs: number): Pro
   const sentences = [];
   try {
     for await (const queue of findQueues(calls, undefined, undefined, options)) {
-      const held = await queue.tenants(true, MAX_NAMED_TENANTS + 1, options);
+      const held = await queue.tenants("held", MAX_NAMED_TENANTS + 1, options);
       if (held.length === 0) continue;
       const names = held.slice(0, MAX_NAMED_TENANTS).map((each) => `${each.name} (${formatHolds(each)})`);
       if (held.length > names.length) names.push("and more");
