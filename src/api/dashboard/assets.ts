@@ -3,8 +3,10 @@
  *
  * @module
  */
+import LEVENSHTEIN from "fastest-levenshtein/esm/mod.js" with { type: "text" };
 import UPLOT from "uplot/dist/uPlot.esm.js" with { type: "text" };
 import UPLOT_STYLE from "uplot/dist/uPlot.min.css" with { type: "text" };
+import SIMILAR_NAMES from "../../text/similar_names.js" with { type: "text" };
 import UNITS from "../../text/units.js" with { type: "text" };
 import { createSite } from "../web/mod.ts";
 import HTML from "./assets/index.html" with { type: "text" };
@@ -22,6 +24,7 @@ import MAIN from "./assets/main.js" with { type: "text" };
 import NODES from "./assets/nodes.js" with { type: "text" };
 import OVERVIEW from "./assets/overview.js" with { type: "text" };
 import QUEUE_CONTROLS from "./assets/queue_controls.js" with { type: "text" };
+import QUEUE_EDITOR from "./assets/queue_editor.js" with { type: "text" };
 import QUEUES from "./assets/queues.js" with { type: "text" };
 import RING from "./assets/ring.js" with { type: "text" };
 import VALUES from "./assets/values.js" with { type: "text" };
@@ -30,6 +33,7 @@ import WIDGETS from "./assets/widgets.js" with { type: "text" };
 /** The contents of the dashboard's files, keyed by path under `/dashboard/`. */
 export const ASSETS = createSite({
   "index.html": HTML,
+  "fastest-levenshtein.js": LEVENSHTEIN,
   "uplot.js": UPLOT,
   "uplot.css": UPLOT_STYLE,
   "style.css": STYLE,
@@ -46,8 +50,10 @@ export const ASSETS = createSite({
   "nodes.js": NODES,
   "overview.js": OVERVIEW,
   "queue_controls.js": QUEUE_CONTROLS,
+  "queue_editor.js": QUEUE_EDITOR,
   "queues.js": QUEUES,
   "ring.js": RING,
+  "similar_names.js": SIMILAR_NAMES,
   "units.js": UNITS,
   "values.js": VALUES,
   "widgets.js": WIDGETS,

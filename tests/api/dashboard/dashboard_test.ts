@@ -22,7 +22,8 @@ testOnLoopback(
     const files = [...Deno.readDirSync(ASSETS)].map(({ name }) => name).filter((name) =>
       name !== "index.html"
     );
-    const served = [...files, "base.css", "preact.js", "preact_hooks.js", "units.js", "uplot.js"];
+    const libraries = ["fastest-levenshtein.js", "preact.js", "preact_hooks.js", "uplot.js"];
+    const served = [...files, ...libraries, "base.css", "similar_names.js", "units.js"];
     for (const name of served) {
       const { status, text } = await node.get(`/dashboard/${name}`);
       assertEquals(status, 200, name);

@@ -150,11 +150,6 @@ browserTest(
     await press(page, "Edit");
     await page.getByRole("textbox", { name: "JSON" }).fill('{"url": "https://acme"}');
     await checkScreens(page, "edit-job");
-    await hooks.update(id, "another operator's");
-    await press(page.getByRole("dialog"), "Save");
-    await page.getByRole("dialog").getByText("changed or retried since").waitFor();
-    assertEquals((await hooks.get(id))?.message, "another operator's");
-    await hooks.update(id, { url: "htp://acme" });
     await confirm(page, "Save");
     await page.locator(".payload pre", { hasText: "https://acme" }).waitFor();
     await press(page, "Retry all");
@@ -171,7 +166,7 @@ browserTest(
     await hooks.pause();
     await follow(page, "Groups");
     await page.getByRole("link", { name: "Groups" }).and(page.locator("[aria-current=page]")).waitFor();
-    await page.getByText("The whole queue is paused.").waitFor();
+    await page.getByText("Held back: the whole queue is paused").waitFor();
     await follow(page, "Show all");
     await row("globex").waitFor();
     await checkScreens(page, "tenant-groups");

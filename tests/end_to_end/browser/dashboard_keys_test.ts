@@ -7,7 +7,15 @@ import { ApiCluster, TOKENS } from "../../support/api/api_cluster.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { browserTest, checkScreens, isInView } from "./browser.ts";
-import { confirm, follow, openDashboard, press, signIn, waitForText } from "./dashboard_page.ts";
+import {
+  confirm,
+  follow,
+  loseNextResponse,
+  openDashboard,
+  press,
+  signIn,
+  waitForText,
+} from "./dashboard_page.ts";
 
 /** Registers a test that starts in the key browser of a single node, signed in as admin. */
 function keysTest(
@@ -272,6 +280,60 @@ keysTest("an unsaved edit never passes to a token with another name", async (pag
     await waitForText(page, "Selected key", "hunter2");
     assertEquals(await page.locator("dialog").count(), 0);
   }
+});
+
+keysTest("a draft reopens only for a token that can read its key or queue", async (page, client, cluster) => {
+  await client.put("secret/pw", "hunter2");
+  await client.queue("secret/jobs").enqueue("job");
+  let count = 0;
+  /** Replaces the token with another of the same name. */
+  const rotate = async (rights: object) => {
+    const token = `token-${++count}`;
+    await writeTokens(cluster.tokensFile, [...TOKENS.slice(1), {
+      name: "admin",
+      role: "write",
+      token,
+      ...rights,
+    }]);
+    await signIn(page, token);
+    await page.getByText("Signed in as admin").waitFor();
+  };
+  const editKey = async () => {
+    await open(page, "key=secret/pw");
+    await press(page, "Edit");
+    await page.locator("textarea").fill("hunter3");
+  };
+  const configureQueue = async () => {
+    await page.evaluate(`location.hash = "#/queues?name=secret/jobs"`);
+    await press(page, "Configure");
+    await page.getByLabel("Concurrency per group").fill("7");
+  };
+  for (
+    const [startDraft, rights] of [
+      [editKey, { prefix: "shop/" }],
+      [editKey, { role: "monitor" }],
+      [configureQueue, { prefix: ["secret/jobs"] }],
+    ] as const
+  ) {
+    await startDraft();
+    await rotate({ prefix: "secret/" });
+    await page.getByRole("dialog").waitFor();
+    await rotate(rights);
+    await page.getByText("What you typed was discarded").waitFor();
+    assertEquals(await page.locator("dialog").count(), 0);
+    await rotate({});
+  }
+});
+
+keysTest("saving a key again after a lost response is no conflict", async (page, client) => {
+  await client.put("key", "old");
+  await open(page, "key=key");
+  await edit(page, client, "key", "mine");
+  await loseNextResponse(page, "PUT");
+  await press(page, "Save");
+  await waitForAlert(page, "Outcome unknown");
+  await confirm(page, "Save");
+  assertEquals((await client.get("key"))?.text, "mine");
 });
 
 keysTest(

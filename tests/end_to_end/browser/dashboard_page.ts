@@ -37,3 +37,16 @@ export async function confirm(page: Page, name: string): Promise<void> {
   await press(page.getByRole("dialog"), name);
   await page.locator("dialog").waitFor({ state: "detached" });
 }
+
+/** Lets the page's next request with this method reach the node, and drops the response. */
+export async function loseNextResponse(page: Page, method: "PUT" | "POST"): Promise<void> {
+  await page.evaluate(`{
+    const original = fetch;
+    fetch = async (url, options) => {
+      const response = await original(url, options);
+      if (options.method !== "${method}") return response;
+      fetch = original;
+      throw new TypeError("connection reset");
+    };
+  }`);
+}

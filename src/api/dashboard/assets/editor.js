@@ -49,6 +49,7 @@ const readInput = (event) => /** @type {HTMLInputElement} */ (event.target).valu
 function useConditionalWrite(entry) {
   const [conflict, setConflict] = useState(/** @type {{ current: Entry | null } | null} */ (null));
   const current = conflict ? conflict.current : entry;
+  const unconfirmed = useRef(/** @type {{ write: string, id: string } | undefined} */ (undefined));
   /**
    * @param {string} db @param {Key} key
    * @param {(Upload & Expiry) | null} put null deletes the key
@@ -56,19 +57,27 @@ function useConditionalWrite(entry) {
    */
   const commit = async (db, key, put, keyInUrl = toParameter(key)) => {
     const { body, ...parameters } = put ?? {};
+    const path = formatKeyPath("kv", keyInUrl, { db, ...parameters });
+    // A write that is sent again would fail its own condition. A proxy may do that, and so may the user after
+    // a lost response, so the same write keeps its idempotency key until its outcome is known.
+    const write = JSON.stringify([path, body]);
+    if (unconfirmed.current?.write !== write) {
+      unconfirmed.current = { write, id: crypto.getRandomValues(new Uint32Array(4)).join("-") };
+    }
     try {
-      await request(formatKeyPath("kv", keyInUrl, { db, ...parameters }), {
+      await request(path, {
         method: put ? "PUT" : "DELETE",
         headers: {
           ...current ? { "if-match": `"${current.version}"` } : { "if-none-match": "*" },
-          // A proxy may resend the request, which would then fail its own condition.
-          "idempotency-key": crypto.getRandomValues(new Uint32Array(4)).join("-"),
+          "idempotency-key": unconfirmed.current.id,
         },
         body,
       });
       return "done";
     } catch (error) {
-      if (!(error instanceof ApiError && error.status === 412)) throw error;
+      if (!(error instanceof ApiError)) throw error;
+      if (error.outcome !== "unknown" || error.status === 412) unconfirmed.current = undefined;
+      if (error.status !== 412) throw error;
       const current = await readEntry({ db, key });
       setConflict({ current });
       return current ? "changed" : "missing";
@@ -320,7 +329,7 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
   const title = entry ? `Edit ${withDatabase(formatKey(key), db)}` : "New key";
   return h(
     ActionDialog,
-    { app, run, title, label, destructive: label !== "Save" },
+    { app, run, title, label, destructive: label !== "Save", subject: { db, key } },
     !entry && newKey.fields,
     isLossy && h("p", { class: "notice" }, `Only the expiry can be edited: this value ${LOSSY}.`),
     h(

@@ -50,7 +50,7 @@ function Dashboard() {
   });
   const authenticate = () => setAttempt(attempt + 1);
   // The dialog is outside the console, so that its text outlasts a token that expires. Only a token with the
-  // same name gets it back, because another may not be allowed to read that text.
+  // same name gets it back, and the dialog itself checks that this token may read that text.
   const [{ owner, dialog }, setDialog] = useState(NO_DIALOG);
   const user = data?.identity.name ?? owner;
   const showDialog = (/** @type {ComponentChildren} */ dialog) => setDialog({ owner: user, dialog });
@@ -75,7 +75,7 @@ function Dashboard() {
           : errorMessage(error?.message),
       ),
     ],
-    h(SignedIn.Provider, { value: data !== undefined }, user === owner && dialog),
+    h(SignedIn.Provider, { value: data?.identity }, user === owner && dialog),
     h("p", { class: "notification", role: "status" }, notification || null),
   ];
 }
@@ -106,7 +106,7 @@ function SignIn({ authenticate, draftOwner, discard }) {
       "p",
       { class: "notice" },
       `What you typed is not saved yet. Sign in as ${draftOwner} to continue with it. `,
-      "A token with another name discards it. ",
+      "A token with another name, or that may not read it, discards it. ",
       button("Discard it", discard, true),
     ),
     h("button", null, "Sign in"),

@@ -4,11 +4,13 @@
  * @module
  */
 import { h } from "preact";
-import { request, withQuery } from "./api.js";
+import { findSimilarName } from "../../../text/similar_names.js";
+import { request, useLiveData, withQuery } from "./api.js";
 import { count, DAY_MS, exactDuration, pluralize, timeOfDay, withDatabase } from "./format.js";
-import { toHex } from "./key_format.js";
+import { hasPlainKeys, toHex } from "./key_format.js";
 import { actionButton, detailed, field, table } from "./widgets.js";
 /** @import { Queue, QueueGroup, QueueSettings, Tenant, TenantSettings } from "../api_types.ts" */
+/** @import { ComponentChild } from "preact" */
 /** @import { App } from "./widgets.js" */
 /** @typedef {keyof typeof LABELS} State */
 /**
@@ -16,14 +18,20 @@ import { actionButton, detailed, field, table } from "./widgets.js";
  *   one tenant or group in it.
  * @typedef {Partial<Queue & Tenant> & Omit<Tenant, "is_full">} Stats Those of a queue or a tenant.
  * @typedef {Partial<QueueSettings & TenantSettings>} Settings Likewise.
+ * @typedef {object} Summary
+ * @property {{ stats: Queue, settings: QueueSettings }} whole the queue
+ * @property {{ stats: Stats, settings: Settings }} shown the tenant that a view shows, or else the queue
  */
 
 export const LABELS = { ready: "Ready", delayed: "Delayed", claimed: "Claimed", failed: "Failed" };
 export const STATES = /** @type {State[]} */ (Object.keys(LABELS));
+/** The most groups or tenants that a node lists. */
+export const MAX_LISTED_ROWS = 1_000;
 /** The highest settings that a node accepts, in the form's units. Its own errors use the JSON API's. */
 const MAX_COUNT = 1_000_000_000;
 const MAX_WINDOW_SECONDS = 31_622_400;
 const MAX_RETENTION_DAYS = 36_525;
+const MAX_PAUSE_MINUTES = 527_040;
 
 /** @param {QueueName} queue */
 export function formatName({ db, name }) {
@@ -38,6 +46,21 @@ export function formatTarget(queue) {
 /** @param {QueueName} queue @param {State | "groups" | "tenants"} [state] @param {string} [cursor] */
 export function linkTo({ db, name, tenant, group }, state, cursor) {
   return withQuery("#/queues", { db, name, tenant, group, state, cursor });
+}
+
+/** The key that a token's scope must cover to reach the queue. @param {QueueName} queue */
+export function toSubject({ db, name }) {
+  return { db: db ?? "", key: hasPlainKeys(db ?? "") ? name : [name] };
+}
+
+/** The state with the most messages. @param {Record<State, number>} counts */
+export function findLargestState(counts) {
+  return STATES.toSorted((a, b) => counts[b] - counts[a])[0];
+}
+
+/** The number of messages in all states. @param {Record<State, number>} counts */
+export function countMessages(counts) {
+  return STATES.reduce((sum, state) => sum + counts[state], 0);
 }
 
 /** @param {QueueName} queue @param {string} operation */
@@ -56,19 +79,32 @@ export function post(queue, operation, json) {
  * @param {Stats} stats
  */
 export function formatHolds(stats) {
-  const { is_paused, paused_until, is_at_limit, is_full, ready, waiting, blocked_groups } = stats;
+  const { is_at_limit, is_full, ready, delayed, claimed, waiting, blocked_groups } = stats;
+  // Otherwise each group's first job is ready too, and what holds that one back is the reason.
+  const hasBusyGroup = claimed + delayed + blocked_groups > 0;
   const tenants = (/** @type {number | undefined} */ total, /** @type {string} */ hold) =>
     total && pluralize(total, `${hold} tenant`, `${hold} tenants`);
   return [
-    is_paused && (paused_until ? `paused until ${timeOfDay(Date.parse(paused_until))}` : "paused"),
+    formatPause(stats),
     is_at_limit && ready > 0 && (is_full === undefined ? "at its limit" : "throttled"),
     is_full && "full",
-    waiting > 0 && pluralize(waiting, "job behind its group", "jobs behind their group"),
+    waiting > 0 && hasBusyGroup && pluralize(waiting, "job behind its group", "jobs behind their group"),
     blocked_groups > 0 && pluralize(blocked_groups, "blocked group", "blocked groups"),
     tenants(stats.paused_tenants, "paused"),
     tenants(stats.throttled_tenants, "throttled"),
     tenants(stats.full_tenants, "full"),
   ].filter(Boolean).join(", ");
+}
+
+/** @param {Stats} stats */
+function formatPause({ is_paused, paused_until }) {
+  return is_paused && (paused_until ? `paused until ${timeOfDay(Date.parse(paused_until))}` : "paused");
+}
+
+/** Names what holds back a tenant along with its whole queue. @param {Stats} tenant @param {Stats} whole */
+function formatQueueHold({ ready }, whole) {
+  if (whole.is_paused) return `the whole queue is ${formatPause(whole)}`;
+  return whole.is_at_limit && ready > 0 && "the whole queue is at its limit";
 }
 
 /** Whether a hold needs an operator, unlike a limit that is doing its job. @param {Stats} stats */
@@ -97,46 +133,102 @@ function formatSettings(settings) {
 }
 
 /**
- * The settings of a queue or a tenant, with the buttons that change them.
- * @param {App} app @param {QueueName} queue @param {Stats} stats @param {Settings} settings
+ * What holds back a queue or a tenant, and its settings, with the buttons that change them.
+ * @param {App} app @param {QueueName} queue @param {Summary} summary
  */
-export function queueControls(app, queue, stats, settings) {
-  const holds = formatHolds(stats);
+export function queueControls(app, queue, { whole, shown: { stats, settings } }) {
+  const holds = [queue.tenant && formatQueueHold(stats, whole.stats), formatHolds(stats)].filter(Boolean);
+  const isUrgent = needsAttention(stats) || whole.stats.is_paused;
+  // Any name can be paused or configured, so a typo would succeed and leave the real tenant running.
+  const warning = queue.tenant && isUnused(stats, settings, whole.settings) && h(UnusedTenant, { queue });
   return [
-    holds &&
-    h("p", { class: needsAttention(stats) ? "notice" : "aside", role: "status" }, `Held back: ${holds}.`),
+    warning,
+    holds.length > 0 &&
+    h("p", { class: isUrgent ? "notice" : "aside", role: "status" }, `Held back: ${holds.join(", ")}.`),
     h(
       "div",
       { class: "toolbar" },
       h("p", { class: "aside" }, formatSettings(settings)),
-      app.identity.role !== "read" && [pauseButton(app, queue, stats), settingsButton(app, queue, settings)],
+      app.identity.role !== "read" && [
+        stats.is_paused ? resumeButton(app, queue) : pauseButton(app, queue, warning),
+        settingsButton(app, queue, settings, warning),
+      ],
     ),
   ];
 }
 
-/** @param {App} app @param {QueueName} queue @param {Stats} stats */
-function pauseButton(app, queue, { is_paused }) {
-  const { tenant } = queue;
-  const [label, operation, outcome, text] = is_paused
-    ? [
-      "Resume",
-      "resume",
-      "resumed",
-      "Idle workers start its jobs at once, unless something else holds them back.",
-    ]
-    : [
-      "Pause",
-      "pause",
-      "paused",
-      "No worker gets another of its jobs. Running jobs finish, and enqueues continue.",
-    ];
-  const run = () =>
-    post(queue, operation, { tenant }).then(() => `The ${tenant ? "tenant" : "queue"} is ${outcome}.`);
-  return actionButton(app, { label, title: `${label} ${formatTarget(queue)}?`, run }, text);
+/**
+ * Whether a tenant has no jobs, no pause, and only the limits that its queue has for each tenant.
+ * @param {Stats} stats @param {Settings} own @param {Settings} defaults
+ */
+function isUnused(stats, own, defaults) {
+  return countMessages(stats) === 0 && !stats.is_paused &&
+    JSON.stringify([own.concurrency, own.rate_limit, own.max_jobs]) ===
+      JSON.stringify([defaults.tenant_concurrency, defaults.tenant_rate_limit, defaults.tenant_max_jobs]);
 }
 
-/** @param {App} app @param {QueueName} queue @param {Settings} settings */
-function settingsButton(app, queue, settings) {
+/** Says that a tenant has nothing, and suggests a similar name. @param {{ queue: QueueName }} props */
+function UnusedTenant({ queue }) {
+  const path = apiPath(queue, "tenants", { limit: MAX_LISTED_ROWS });
+  /** @type {{ data?: { tenants: Tenant[] } }} */
+  const { data: { tenants } = { tenants: [] } } = useLiveData(path, {
+    load: (signal) => request(path, { signal }),
+  });
+  const others = tenants.filter(({ name }) => name !== queue.tenant);
+  const similarName = findSimilarName(queue.tenant ?? "", others.map(({ name }) => name));
+  const similar = others.find(({ name }) => name === similarName);
+  const href = similar && linkTo({ ...queue, tenant: similar.name }, findLargestState(similar));
+  // In a dialog, the link would change the page behind it, but not the tenant that the dialog acts on.
+  const onClick = () => document.querySelector("dialog")?.close();
+  return h(
+    "p",
+    { class: "notice unused", role: "status" },
+    `Tenant ${JSON.stringify(queue.tenant)} has no jobs or settings.`,
+    similar && [" Did you mean ", h("a", { href, onClick }, JSON.stringify(similar.name)), "?"],
+  );
+}
+
+/** @param {App} app @param {QueueName} queue @param {ComponentChild} [warning] that the tenant is unused */
+function pauseButton(app, queue, warning) {
+  const { tenant } = queue;
+  /** @param {Record<string, string>} form */
+  const run = async ({ minutes }) => {
+    const forMs = minutes ? Math.round(Number(minutes) * 60_000) : undefined;
+    await post(queue, "pause", { tenant, for_ms: forMs });
+    return `The ${tenant ? "tenant" : "queue"} is paused${forMs ? ` for ${exactDuration(forMs)}` : ""}` +
+      (warning ? ", but had no jobs or settings." : ".");
+  };
+  return actionButton(
+    app,
+    { label: "Pause", title: `Pause ${formatTarget(queue)}?`, subject: toSubject(queue), run },
+    "No worker gets another of its jobs. Running jobs finish, and enqueues continue.",
+    field("Duration in minutes", {
+      name: "minutes",
+      type: "number",
+      min: 0.001,
+      max: MAX_PAUSE_MINUTES,
+      step: "any",
+      placeholder: "Until resumed",
+    }),
+    warning,
+  );
+}
+
+/** @param {App} app @param {QueueName} queue */
+function resumeButton(app, queue) {
+  const { tenant } = queue;
+  return actionButton(app, {
+    label: "Resume",
+    title: `Resume ${formatTarget(queue)}?`,
+    run: () => post(queue, "resume", { tenant }).then(() => `The ${tenant ? "tenant" : "queue"} is resumed.`),
+  }, "Idle workers start its jobs at once, unless something else holds them back.");
+}
+
+/**
+ * @param {App} app @param {QueueName} queue @param {Settings} settings
+ * @param {ComponentChild} warning that the tenant is unused
+ */
+function settingsButton(app, queue, settings, warning) {
   const { tenant } = queue;
   const toText = (/** @type {number | null | undefined} */ value, unit = 1) => value ? `${value / unit}` : "";
   /** @type {Record<string, string>} The text that each field starts with. */
@@ -164,7 +256,7 @@ function settingsButton(app, queue, settings) {
   const fraction = (/** @type {string} */ name, /** @type {number} */ max) => (
     { min: Math.min(0.001, Number(initial[name] || 1)), max, step: "any" }
   );
-  /** @param {...import("preact").ComponentChild} inputs */
+  /** @param {...ComponentChild} inputs */
   const row = (...inputs) => h("div", { class: "fields" }, ...inputs);
   const rateRow = (/** @type {string} */ name) =>
     row(
@@ -175,7 +267,12 @@ function settingsButton(app, queue, settings) {
     row(input("Concurrency", `${prefix}concurrency`), input("Most jobs", `${prefix}max_jobs`)),
     rateRow(`${prefix}rate_limit`),
   ];
-  const action = { label: "Configure", title: `Settings of ${formatTarget(queue)}`, run };
+  const action = {
+    label: "Configure",
+    title: `Settings of ${formatTarget(queue)}`,
+    subject: toSubject(queue),
+    run,
+  };
   if (tenant) {
     return actionButton(
       app,
@@ -183,6 +280,7 @@ function settingsButton(app, queue, settings) {
       "These limits are in effect. One that you change becomes the tenant's own, and one that you clear " +
         "follows the queue's setting for each tenant.",
       ...tenantRows(),
+      warning,
     );
   }
   return actionButton(
@@ -255,7 +353,7 @@ export function retryAllButton(app, queue, { failed }, label = "Retry all") {
 export function purgeButton(app, queue, stats, state) {
   const noun = state === "all" ? "message" : `${state} message`;
   const format = (/** @type {number} */ total) => pluralize(total, noun, `${noun}s`);
-  const total = state === "all" ? STATES.reduce((sum, each) => sum + stats[each], 0) : stats[state];
+  const total = state === "all" ? countMessages(stats) : stats[state];
   return actionButton(
     app,
     {
@@ -276,12 +374,13 @@ export function purgeButton(app, queue, stats, state) {
  * The columns that link to a row's messages: its name, and its count in each state.
  * @template {Record<State, number> & { name: string }} Row
  * @param {string} heading @param {(row: Row) => QueueName} locate
+ * @param {(row: Row) => State | undefined} chooseState the state that the name links to
  */
-function linkColumns(heading, locate) {
+function linkColumns(heading, locate, chooseState) {
   const link = (/** @type {Row} */ row, /** @type {State | undefined} */ state, /** @type {string} */ text) =>
     h("a", { href: linkTo(locate(row), state) }, text);
   return Object.fromEntries([
-    [heading, (/** @type {Row} */ row) => link(row, STATES.findLast((state) => row[state] > 0), row.name)],
+    [heading, (/** @type {Row} */ row) => link(row, chooseState(row), row.name)],
     ...STATES.map((state) => [
       LABELS[state],
       (/** @type {Row} */ row) => row[state] === 0 ? "0" : link(row, state, count(row[state])),
@@ -294,7 +393,8 @@ export function groupTable({ db, name }, groups) {
   const locate = (/** @type {QueueGroup} */ group) => (
     { db, name, tenant: group.tenant ?? undefined, group: group.name }
   );
-  const columns = linkColumns("Group", locate);
+  // The jobs in the latest state are those that the others wait for.
+  const columns = linkColumns("Group", locate, (group) => STATES.findLast((state) => group[state] > 0));
   return table(groups, ({ tenant, name }) => JSON.stringify([tenant, name]), {
     ...columns,
     Group: (group) => detailed(columns.Group(group), group.tenant !== null && `tenant ${group.tenant}`),
@@ -306,12 +406,12 @@ export function groupTable({ db, name }, groups) {
 export function tenantTable(app, { db, name }, tenants) {
   const locate = (/** @type {Tenant} */ tenant) => ({ db, name, tenant: tenant.name });
   return table(tenants, ({ name }) => name, {
-    ...linkColumns("Tenant", locate),
+    ...linkColumns("Tenant", locate, findLargestState),
     "Held back": (tenant) => h(needsAttention(tenant) ? "strong" : "span", null, formatHolds(tenant) || "–"),
     Actions: app.identity.role !== "read" && ((tenant) => [
-      pauseButton(app, locate(tenant), tenant),
+      (tenant.is_paused ? resumeButton : pauseButton)(app, locate(tenant)),
       tenant.failed > 0 && retryAllButton(app, locate(tenant), tenant, "Retry failed"),
-      STATES.some((state) => tenant[state] > 0) && purgeButton(app, locate(tenant), tenant, "all"),
+      countMessages(tenant) > 0 && purgeButton(app, locate(tenant), tenant, "all"),
     ]),
   });
 }

@@ -6,12 +6,11 @@
  */
 import { h } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { ApiError, request, useLiveData, withQuery } from "./api.js";
+import { request, useLiveData, withQuery } from "./api.js";
 import { count, duration, pluralize, size, timeOfDay } from "./format.js";
 import { POLL_MS, useInventory } from "./inventory.js";
 import {
   actionButton,
-  ActionDialog,
   button,
   card,
   detailed,
@@ -24,12 +23,15 @@ import {
 import { Chart } from "./charts.js";
 import {
   apiPath,
+  countMessages,
+  findLargestState,
   formatHolds,
   formatName,
   formatTarget,
   groupTable,
   LABELS,
   linkTo,
+  MAX_LISTED_ROWS,
   post,
   purgeButton,
   queueControls,
@@ -38,9 +40,10 @@ import {
   tenantTable,
   unblockingNotice,
 } from "./queue_controls.js";
+import { editMessage, loadMessage, loadPayload } from "./queue_editor.js";
 /** @import { Queue, QueuedMessage, QueueMinute, QueueSettings } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
-/** @import { QueueName, State, Stats } from "./queue_controls.js" */
+/** @import { QueueName, State, Stats, Summary } from "./queue_controls.js" */
 
 const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
 const PAGE_MESSAGES = 20;
@@ -171,11 +174,6 @@ function isNearlyFull(queue) {
   return percentFull(queue) >= NEARLY_FULL_PERCENT;
 }
 
-/** The state with the most messages. @param {Queue} queue */
-function findLargestState(queue) {
-  return STATES.toSorted((a, b) => queue[b] - queue[a])[0];
-}
-
 /** @param {Queue} queue */
 function formatLimit(queue) {
   return queue.limit_bytes === null ? "" : `${percentFull(queue)}% of ${size(queue.limit_bytes)}`;
@@ -225,24 +223,23 @@ function QueueList(app) {
 }
 
 /**
- * Renders a warning if no worker is taking a queue's ready messages. One poll cannot show that, because a
- * worker that is between two jobs holds no claim. The warning therefore appears only after a delay, which
- * restarts whenever one of the queue's counts shows progress.
+ * Renders a warning if no worker is taking a queue's messages that could start. One poll cannot show that,
+ * because a worker that is between two jobs holds no claim. The warning therefore appears only after a delay,
+ * which restarts whenever one of the queue's counts shows progress.
  *
  * @param {App} app @param {Queue} queue
+ * @param {Stats} shown the queue, or the tenant that the view is about
  */
-function unattendedNotice({ paused }, queue) {
-  const { age_ms, claimed, completed, failed_attempts } = queue;
-  // The counts do not say how many of the ready messages a tenant's pause or limit holds back.
-  const mayBeHeld = queue.is_paused || queue.is_at_limit ||
-    queue.paused_tenants + queue.throttled_tenants > 0;
-  if (paused || age_ms === null || mayBeHeld || queue.waiting === queue.ready) return null;
+function unattendedNotice({ paused }, queue, shown = queue) {
+  const { backlog_age_ms, claimed, completed, failed_attempts } = queue;
+  const isHeld = queue.is_at_limit || shown.is_paused || shown.is_at_limit || shown.waiting === shown.ready;
+  if (paused || backlog_age_ms === null || isHeld) return null;
   const text = claimed === 0
     ? "No worker is taking the ready messages."
     : "No worker is free for the ready messages.";
   return h(DelayedNotice, {
     key: [claimed, completed, failed_attempts].join(),
-    text: age_ms >= UNATTENDED_MS && text,
+    text: backlog_age_ms >= UNATTENDED_MS && text,
   });
 }
 
@@ -261,10 +258,10 @@ function messageSearch(queue, id = "") {
   return searchForm("Message id", (text) => linkToMessage(queue, text.trim()), id);
 }
 
-/** @param {string} label @param {(text: string) => string} toLink */
+/** @param {string} label @param {(text: string) => string | Promise<string>} toLink */
 function searchForm(label, toLink, defaultValue = "") {
   /** @param {SubmitEvent} event */
-  const onSubmit = (event) => location.hash = toLink(readForm(event).text ?? "");
+  const onSubmit = async (event) => location.hash = await toLink(readForm(event).text ?? "");
   return h(
     "form",
     { key: defaultValue, class: "id-search", role: "search", onSubmit },
@@ -281,15 +278,12 @@ function Lookup(app) {
   const { query, paused } = app;
   const queue = { db: query.get("db"), name: query.get("name") ?? "" };
   const id = query.get("id") ?? "";
-  const path = apiPath(queue, `messages/${encodeURIComponent(id)}`, { full_preview: true });
-  /** @param {AbortSignal} signal @returns {Promise<QueuedMessage | null>} */
-  const loadMessage = (signal) =>
-    request(path, { signal }).catch((error) => {
-      if (error instanceof ApiError && error.status === 404) return null;
-      throw error;
-    });
-  const result = useLiveData(path, {
-    load: (signal) => Promise.all([loadMessage(signal), request(apiPath(queue, "settings"), { signal })]),
+  const result = useLiveData(linkToMessage(queue, id), {
+    load: (signal) =>
+      Promise.all([
+        loadMessage(queue, id, { full_preview: true, signal }),
+        request(apiPath(queue, "settings"), { signal }),
+      ]),
     pollMs: POLL_MS,
     paused,
   });
@@ -332,6 +326,7 @@ function parseQueueName(query) {
 /**
  * Loads the statistics and settings of the `whole` queue, and those of the tenant or queue that is `shown`.
  * @param {QueueName} queue @param {AbortSignal} signal
+ * @returns {Promise<Summary>}
  */
 async function loadSummary(queue, signal) {
   const load = async (tenant = "") => {
@@ -346,61 +341,81 @@ async function loadSummary(queue, signal) {
 /**
  * Says that a view shows only one tenant or group, and links to the view without that filter.
  * @param {QueueName} queue @param {"tenant" | "group"} filter @param {State | "groups"} tab
- * @param {Stats} [whole] the queue's statistics, if the view does not show them
  */
-function filterLine(queue, filter, tab, whole) {
+function filterLine(queue, filter, tab) {
   const href = linkTo({ ...queue, group: null, [filter]: undefined }, tab);
   return queue[filter] &&
-    h(
-      "p",
-      null,
-      `Only ${filter} `,
-      h("strong", null, queue[filter]),
-      whole?.is_paused ? ". The whole queue is paused. " : ". ",
-      h("a", { href }, "Show all"),
-    );
+    h("p", null, `Only ${filter} `, h("strong", null, queue[filter]), ". ", h("a", { href }, "Show all"));
 }
 
 /**
- * The view of a queue's held groups or tenants, followed by its largest ones. It polls slowly, because the
- * node reads the counts of all of them.
+ * The view of a queue's groups or tenants. It polls slowly, because the node reads the counts of all of them.
  * @param {App & { kind: "groups" | "tenants" }} app
  */
 function Subdivisions(app) {
   const { kind, query, paused } = app;
   const { db, name, tenant } = parseQueueName(query);
   const queue = kind === "groups" ? { db, name, tenant } : { db, name };
-  const held = kind === "groups" ? "blocked" : "held";
-  const paths = [true, false].map((only) =>
-    apiPath(queue, kind, { tenant: queue.tenant, [held]: only, limit: LISTED_ROWS })
-  );
-  const result = useLiveData(paths.join(), {
-    load: (signal) =>
-      Promise.all([loadSummary(queue, signal), ...paths.map((path) => request(path, { signal }))]),
+  const limit = query.has("more") ? MAX_LISTED_ROWS : LISTED_ROWS;
+  const result = useLiveData(`${linkTo(queue, kind)} ${limit}`, {
+    load: (signal) => Promise.all([loadSummary(queue, signal), loadRows(queue, kind, limit, signal)]),
     pollMs: NOTICE_POLL_MS,
     paused,
   });
-  const [summary, ...pages] = result.data ?? [];
-  const shown = summary?.shown;
-  const listed = pages.flatMap((page) => page[kind]);
-  const rows = [...new Map(listed.map((row) => [JSON.stringify([row.tenant, row.name]), row])).values()];
+  const [summary, rows = []] = result.data ?? [];
+  const held = kind === "groups" ? "blocked ones" : "that are held back";
+  const listed = `Listed are the ${count(limit)} largest ${kind}, and the ${count(limit)} largest ${held}.`;
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
-    filterLine(queue, "tenant", "groups", summary?.whole.stats),
-    shown && queueControls(app, queue, shown.stats, shown.settings),
-    kind === "tenants" && searchForm("Tenant name", (tenant) => linkTo({ ...queue, tenant }, "ready")),
-    h("div", { class: "toolbar" }, stateTabs(queue, kind, shown?.stats)),
+    summary && unattendedNotice(app, summary.whole.stats, summary.shown.stats),
+    filterLine(queue, "tenant", "groups"),
+    summary && queueControls(app, queue, summary),
+    kind === "tenants" && searchForm("Tenant name", (tenant) => findTenantLink({ ...queue, tenant })),
+    h("div", { class: "toolbar" }, stateTabs(queue, kind, summary?.shown.stats)),
     loadingState(app, result),
-    shown && rows.length === 0 && placeholder(`No message has a ${kind === "groups" ? "group" : "tenant"}.`),
+    summary && rows.length === 0 &&
+      placeholder(`No message has a ${kind === "groups" ? "group" : "tenant"}.`),
     rows.length > 0 && (kind === "groups" ? groupTable(queue, rows) : tenantTable(app, queue, rows)),
-    rows.length >= LISTED_ROWS &&
-      h(
-        "p",
-        { class: "aside" },
-        `Only the ${LISTED_ROWS} largest ${kind} and the ${LISTED_ROWS} largest ${held} ones are listed.`,
-      ),
+    rows.length >= limit && h(
+      "p",
+      { class: "aside" },
+      listed,
+      kind === "tenants" && ` So are up to ${count(MAX_LISTED_ROWS)} paused ones, and Find opens any other.`,
+      limit < MAX_LISTED_ROWS && [" ", h("a", { href: `${linkTo(queue, kind)}&more` }, "Show more")],
+    ),
   );
+}
+
+/**
+ * Loads the largest groups or tenants, and those that may need an operator although they are small. Blocked
+ * groups come first, and otherwise the largest do.
+ *
+ * @param {QueueName} queue @param {"groups" | "tenants"} kind
+ * @param {number} limit @param {AbortSignal} signal
+ */
+async function loadRows(queue, kind, limit, signal) {
+  /** @returns {Promise<any[]>} */
+  const load = async (filter = {}) =>
+    (await request(apiPath(queue, kind, { tenant: queue.tenant, limit, ...filter }), { signal }))[kind];
+  const largest = await load();
+  const filters = kind === "groups"
+    ? [{ blocked: true }]
+    : [{ held: true }, { paused: true, limit: MAX_LISTED_ROWS }];
+  const others = largest.length < limit ? [] : await Promise.all(filters.map(load));
+  const rows = new Map(
+    [largest, ...others].flat().map((row) => [JSON.stringify([row.tenant, row.name]), row]),
+  );
+  return [...rows.values()].sort((a, b) =>
+    b.is_blocked - a.is_blocked || countMessages(b) - countMessages(a)
+  );
+}
+
+/** The link to the state that has most of a tenant's jobs. @param {QueueName} queue */
+function findTenantLink(queue) {
+  return request(apiPath(queue, "stats", { tenant: queue.tenant }))
+    .then((stats) => linkTo(queue, findLargestState(stats)))
+    .catch(() => linkTo(queue, "ready")); // that view shows the error
 }
 
 /** @param {App} app */
@@ -434,17 +449,17 @@ function Messages(app) {
     "messages",
     `Queue ${formatName(queue)}`,
     stats && sizeLine(stats),
-    stats && unattendedNotice(app, stats),
-    filterLine(queue, "tenant", state, stats),
-    shown && queueControls(app, queue, shown.stats, shown.settings),
-    activity && activityChart(stats, activity.minutes),
+    stats && unattendedNotice(app, stats, shown?.stats),
+    filterLine(queue, "tenant", state),
+    summary && queueControls(app, queue, summary),
+    stats && activity && activityChart(stats, activity.minutes),
     messageSearch(queue),
     filterLine(queue, "group", state),
     h(
       "div",
       { class: "toolbar" },
       stateTabs(queue, state, shown?.stats),
-      app.identity.role !== "read" && shown &&
+      app.identity.role !== "read" && shown && settings &&
         (queue.group
           ? page?.messages.length > 0 && purgeGroupButton(app, queue, settings, state)
           : shown.stats[state] > 0 &&
@@ -454,7 +469,7 @@ function Messages(app) {
             ]),
     ),
     loadingState(app, result),
-    state === "failed" && !queue.tenant && stats?.dropped > 0 &&
+    state === "failed" && !queue.tenant && stats && stats.dropped > 0 &&
       h(
         "p",
         { class: "notice" },
@@ -462,7 +477,7 @@ function Messages(app) {
           pluralize(stats.dropped, "older message was", "older messages were")
         } deleted after the queue's retention.`,
       ),
-    page &&
+    page && settings &&
       (page.messages.length === 0
         ? placeholder(`No ${state} messages.`)
         : messageTable(app, queue, settings, state, page.messages)),
@@ -514,20 +529,6 @@ function FoldedPayload({ queue, message: { id, preview } }) {
   );
 }
 
-/** @param {QueueName} queue @param {string} id @param {AbortSignal} signal @returns {Promise<string>} */
-async function loadPayload(queue, id, signal) {
-  return formatExactJson(await request(apiPath(queue, `messages/${id}`), { signal })) ??
-    (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
-}
-
-/**
- * Returns a payload as JSON text, or undefined if that would lose types, and show a Date as a string.
- * @param {{ json?: unknown, v8?: string }} message
- */
-function formatExactJson({ json, v8 }) {
-  return json !== undefined && v8 === undefined ? JSON.stringify(json, null, 2) : undefined;
-}
-
 /**
  * Shows a job's error as one line with its message and root cause, which expands to the whole text.
  * @param {string} error
@@ -560,7 +561,7 @@ function messageTable(app, queue, settings, state, messages) {
       message,
     ) => [
       h(FoldedPayload, { queue, message }),
-      h("small", null, h("a", { href: linkToMessage(queue, message.id) }, message.id)),
+      h("small", { class: "id" }, h("a", { href: linkToMessage(queue, message.id) }, message.id)),
       // A name can be a URL, which would leave no width for the error in a column of its own.
       ...nameLines({ ...queue, tenant: message.tenant ?? undefined, group: message.group }, state),
     ],
@@ -604,51 +605,11 @@ function messageTable(app, queue, settings, state, messages) {
 /** Links to the tenant and the group of a message. @param {QueueName} queue @param {State} state */
 function nameLines(queue, state) {
   const line = (/** @type {string} */ label, /** @type {string} */ name, /** @type {QueueName} */ target) =>
-    h("small", { class: "group" }, label, h("a", { href: linkTo(target, state) }, name));
+    h("small", null, label, h("a", { href: linkTo(target, state) }, name));
   return [
     queue.tenant && line("Tenant ", queue.tenant, { ...queue, group: null }),
     queue.group && line("Group ", queue.group, queue),
   ];
-}
-
-/**
- * Opens a failed message in an editor. Its listing has only a preview, so whether it is exact as JSON is not
- * known before.
- * @param {App} app @param {QueueName} queue @param {string} id
- */
-async function editMessage(app, queue, id) {
-  const load = () => request(apiPath(queue, `messages/${id}`));
-  const defaultValue = formatExactJson(await load());
-  if (defaultValue === undefined) {
-    return app.notify(
-      "This message is not exact as JSON. Change it with queue.update().",
-    );
-  }
-  /** @param {Record<string, string>} form */
-  const run = async ({ text = "" }) => {
-    JSON.parse(text);
-    // An update takes no condition, so this leaves only a round trip in which another change can be lost.
-    const current = await load();
-    if (current.state !== "failed" || formatExactJson(current) !== defaultValue) {
-      throw new Error(
-        "the message was changed or retried since you opened it; copy your text and look again",
-      );
-    }
-    // Send the text as it was typed, so that the node can refuse a number that parsing would round.
-    await request(apiPath(queue, "update"), { method: "POST", body: `{"id":"${id}","json":${text}}` });
-    return "The message is saved.";
-  };
-  app.showDialog(h(
-    ActionDialog,
-    { app, label: "Save", title: `Edit message ${id} of queue ${formatName(queue)}`, run },
-    h("p", null, "The job keeps its place, and stays failed until you retry it."),
-    h(
-      "label",
-      { class: "field" },
-      "JSON",
-      h("textarea", { name: "text", rows: 12, spellcheck: false, defaultValue }),
-    ),
-  ));
 }
 
 /** @param {App} app @param {QueueName} queue @param {QueueSettings} settings @param {State} state */

@@ -6,8 +6,9 @@
 import { createContext, h } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "./api.js";
+import { startsWith } from "./key_format.js";
 /** @import { ComponentChildren } from "preact" */
-/** @import { Identity, Overview } from "../api_types.ts" */
+/** @import { Identity, Key, Overview } from "../api_types.ts" */
 
 /**
  * @typedef {object} App what every view receives
@@ -23,12 +24,13 @@ import { ApiError } from "./api.js";
  * @property {string} title
  * @property {string} label of the submit button
  * @property {boolean} [destructive]
+ * @property {{ db: string, key: Key }} [subject] the key whose data the dialog shows
  * @property {(fields: Record<string, string>) => Promise<string | undefined>} run resolves to a success
  *   message, or to undefined after a conflict, which keeps the dialog open
  */
 
-/** Whether the user is signed in. While they are not, a dialog with typed text waits out of sight. */
-export const SignedIn = createContext(true);
+/** Who is signed in. While that is undefined, a dialog with typed text waits out of sight. */
+export const SignedIn = createContext(/** @type {Identity | undefined} */ (undefined));
 
 /** @param {string} name @param {string} title @param {ComponentChildren[]} children */
 export function card(name, title, ...children) {
@@ -122,13 +124,18 @@ export function actionButton(app, action, text, ...more) {
  * A modal form that runs an action. It never discards typed text without asking.
  * @param {Action & { app: App, children?: ComponentChildren }} props
  */
-export function ActionDialog({ app, title, label, destructive, run, children }) {
+export function ActionDialog({ app, title, label, destructive, subject, run, children }) {
   const ref = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const hasDraft = useRef(false);
-  const isSignedIn = useContext(SignedIn);
+  const identity = useContext(SignedIn);
+  const isSignedIn = identity !== undefined;
   const [{ isBusy, failure }, setState] = useState({ isBusy: false, failure: "" });
   useLayoutEffect(() => {
     if (!isSignedIn) return ref.current?.close();
+    if (!mayReopen(identity, app.identity, subject)) {
+      app.showDialog(null);
+      return app.notify("What you typed was discarded, because this token may not read it.");
+    }
     ref.current?.showModal();
     if (destructive && !hasDraft.current) ref.current?.querySelector("button")?.focus();
   }, [isSignedIn]);
@@ -199,6 +206,16 @@ export function ActionDialog({ app, title, label, destructive, run, children }) 
       ),
     ),
   );
+}
+
+/**
+ * Whether a token may see a dialog that `opener` has opened. A token's name can be reused with other rights.
+ * @param {Identity} identity @param {Identity} opener @param {Action["subject"]} subject
+ */
+function mayReopen({ role, scopes }, opener, subject) {
+  if (role === "monitor") return false;
+  if (scopes === null || JSON.stringify(scopes) === JSON.stringify(opener.scopes)) return true;
+  return scopes.some(({ db, prefix }) => (db ?? "") === subject?.db && startsWith(subject.key, prefix));
 }
 
 /**

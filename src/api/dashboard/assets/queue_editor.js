@@ -1,0 +1,126 @@
+/**
+ * Reading and editing the payload of a queue's message. A save is conditional on the payload that the user
+ * has seen.
+ *
+ * @module
+ */
+import { h } from "preact";
+import { useRef, useState } from "preact/hooks";
+import { ApiError, request } from "./api.js";
+import { apiPath, formatName, toSubject } from "./queue_controls.js";
+import { ActionDialog } from "./widgets.js";
+/** @import { QueuedMessage } from "../api_types.ts" */
+/** @import { QueueName } from "./queue_controls.js" */
+/** @import { App } from "./widgets.js" */
+
+const SAVED = "The message is saved.";
+
+/**
+ * @param {QueueName} queue @param {string} id
+ * @param {{ full_preview?: boolean, signal?: AbortSignal }} options
+ * @returns {Promise<QueuedMessage | null>} null if the queue has no such message
+ */
+export function loadMessage(queue, id, { signal, ...parameters } = {}) {
+  const path = apiPath(queue, `messages/${encodeURIComponent(id)}`, parameters);
+  return request(path, { signal }).catch((error) => {
+    if (error instanceof ApiError && error.status === 404) return null;
+    throw error;
+  });
+}
+
+/**
+ * Loads a message's whole payload as display text.
+ * @param {QueueName} queue @param {string} id @param {AbortSignal} [signal]
+ * @returns {Promise<string>}
+ */
+export async function loadPayload(queue, id, signal) {
+  return formatExactJson(await request(apiPath(queue, `messages/${id}`), { signal })) ??
+    (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
+}
+
+/**
+ * Returns a payload as JSON text, or undefined if that would lose types, and show a Date as a string.
+ * @param {{ json?: unknown, v8?: string }} message
+ */
+function formatExactJson({ json, v8 }) {
+  return json !== undefined && v8 === undefined ? JSON.stringify(json, null, 2) : undefined;
+}
+
+/**
+ * Opens a message in an editor. Its listing has only a preview, so whether it is exact as JSON is not known
+ * before.
+ * @param {App} app @param {QueueName} queue @param {string} id
+ */
+export async function editMessage(app, queue, id) {
+  const message = await request(apiPath(queue, `messages/${id}`));
+  if (formatExactJson(message) === undefined) {
+    return app.notify("This message is not exact as JSON. Change it with queue.update().");
+  }
+  app.showDialog(h(MessageEditor, { app, queue, message }));
+}
+
+/** @param {{ app: App, queue: QueueName, message: QueuedMessage }} props */
+function MessageEditor({ app, queue, message }) {
+  const { id } = message;
+  const [conflict, setConflict] = useState(/** @type {{ checksum?: string, text: string } | null} */ (null));
+  /** The payloads that this dialog has sent. Any may have been saved although its response was lost. */
+  const sent = useRef(/** @type {Set<string | undefined>} */ (new Set()));
+  /**
+   * @param {string} text @param {string | undefined} checksum
+   * @returns {Promise<string | undefined>} the success message, or undefined after a conflict
+   */
+  const save = async (text, checksum) => {
+    const payload = formatExactJson({ json: JSON.parse(text) });
+    sent.current.add(payload);
+    // Send the text as it was typed, so that the node can refuse a number that parsing would round.
+    const body = `{"id":"${id}","if_checksum":"${checksum}","json":${text}}`;
+    try {
+      await request(apiPath(queue, "update"), { method: "POST", body });
+      return SAVED;
+    } catch (error) {
+      if (!(error instanceof ApiError && error.status === 412)) throw error;
+    }
+    const current = await loadMessage(queue, id);
+    if (current === null) throw new Error("the job has been completed, cancelled or dropped");
+    const stored = formatExactJson(current);
+    if (stored === payload) return SAVED;
+    if (current.state === "claimed") throw new Error("a worker is running the job; save when it has failed");
+    const isUnchanged = current.checksum === checksum; // the job was claimed, and no longer is
+    if (isUnchanged || sent.current.has(stored)) return save(text, current.checksum);
+    setConflict({ checksum: current.checksum, text: stored ?? await loadPayload(queue, id) });
+  };
+  return h(
+    ActionDialog,
+    {
+      app,
+      title: `Edit message ${id} of queue ${formatName(queue)}`,
+      label: conflict ? "Overwrite" : "Save",
+      destructive: conflict !== null,
+      subject: toSubject(queue),
+      run: ({ text = "" }) => save(text, (conflict ?? message).checksum),
+    },
+    h("p", null, "The job keeps its state and place, so a failed one still needs Retry."),
+    h(
+      "label",
+      { class: "field" },
+      "JSON",
+      h("textarea", {
+        name: "text",
+        rows: conflict ? 5 : 12,
+        spellcheck: false,
+        defaultValue: formatExactJson(message),
+      }),
+    ),
+    conflict && h(
+      "div",
+      { class: "notice", role: "alert" },
+      h(
+        "p",
+        null,
+        h("b", null, "Conflict: nothing was written."),
+        " This message has changed since you opened it. It is now:",
+      ),
+      h("pre", { tabindex: 0 }, conflict.text),
+    ),
+  );
+}

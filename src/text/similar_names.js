@@ -1,0 +1,26 @@
+/**
+ * Suggestions for mistyped names. This is plain JavaScript, because the dashboard loads it in a browser.
+ * `mod.ts` leaves it out, so that a command that needs no suggestion does not load its library.
+ *
+ * @module
+ */
+import { closest, distance } from "fastest-levenshtein";
+
+/**
+ * Returns the known name that `name` is most likely a typo for, or undefined if none is close.
+ * @param {string} name
+ * @param {readonly string[]} known
+ * @param {readonly string[]} risky those that must not be suggested. If one is as close as the best match,
+ *   there is no suggestion.
+ * @returns {string | undefined}
+ */
+export function findSimilarName(name, known, risky = []) {
+  if (known.length === 0) return undefined;
+  const match = closest(name, known);
+  const edits = distance(name, match);
+  if (risky.some((other) => distance(name, other) === edits)) return undefined;
+  // Allow fewer edits than the name has characters, so that some of it must match: "me" is not a typo for
+  // "set".
+  const maxEdits = Math.min(Math.max(2, Math.floor(name.length / 2)), name.length - 1);
+  return edits <= maxEdits ? match : undefined;
+}
