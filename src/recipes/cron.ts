@@ -25,13 +25,13 @@ import { runSchedule, type Schedule } from "./cron_scheduler.ts";
 export type { Schedule };
 
 /**
- * Enqueues a `{ dueAt }` job in the queue `name` whenever the pattern is due: at most once, however many
+ * Enqueues a `{ dueAt }` job whenever the pattern is due: at most once for each `name`, however many
  * processes call this. `dueAt` is an ISO 8601 time. Failures go to `onError`, and are retried.
  *
  * Resolves when `signal` is aborted, the client is closed or the pattern's last run has been handled.
  *
- * @throws {Error} if the schedule is invalid, its pattern has no future run at the start, or `croner` is
- * too old
+ * @throws {Error} if the schedule is invalid, its pattern has no future run at the start, this client
+ * already runs its name for another queue, tenant or group, or `croner` is too old
  */
 export function runCron(client: Client, schedule: Schedule): Promise<void> {
   return runSchedule(client, schedule, SYSTEM_CLOCK);

@@ -4,7 +4,7 @@ import { getEventListeners } from "node:events";
 import { Cron } from "croner";
 import { runCron, type Schedule } from "../../../src/recipes/cron.ts";
 import { runSchedule } from "../../../src/recipes/cron_scheduler.ts";
-import { pause, QuotaExceededError } from "../../../src/client/mod.ts";
+import { type Client, pause, QuotaExceededError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
 import { VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
 
@@ -16,10 +16,11 @@ function startSchedule(
   graceMs?: number,
   pattern = "*/10 * * * * *",
   options?: Partial<Schedule>,
+  client = host.client,
 ) {
   const controller = new AbortController();
   const errors: Error[] = [];
-  const running = runSchedule(host.client, {
+  const running = runSchedule(client, {
     name: "report",
     pattern,
     timeZone: "UTC",
@@ -229,10 +230,17 @@ for (const graceMs of [undefined, HOUR_MS]) {
     assertEquals(await runUntil(host, 135, EARLY, graceMs), { runs: [10, 80, 130], missed: [[70, 70]] });
   });
 
-  virtualTest(`a rollback catches up after the last punctual run (graceMs: ${graceMs})`, async (_, host) => {
+  virtualTest(`a rollback to a later time repeats no period (graceMs: ${graceMs})`, async (_, host) => {
+    await runUntil(host, 30, LATE, graceMs);
+    await runUntil(host, 90, EARLY, graceMs);
+    assertEquals(await runUntil(host, 91, LATE, graceMs), { runs: [20, 70], missed: [[80, 80]] });
+    assertEquals(await runUntil(host, 145, LATE, graceMs), { runs: [20, 70, 140], missed: [] });
+  });
+
+  virtualTest(`a rollback before the first run costs none (graceMs: ${graceMs})`, async (_, host) => {
     await runUntil(host, 30, EARLY, graceMs);
-    await runUntil(host, 135, LATE, graceMs);
-    assertEquals(await runUntil(host, 136, EARLY, graceMs), { runs: [10, 80, 130], missed: [[70, 70]] });
+    await runUntil(host, 75, LATE, graceMs);
+    assertEquals(await runUntil(host, 76, EARLY, graceMs), { runs: [10, 70], missed: [] });
   });
 }
 
@@ -243,15 +251,16 @@ virtualTest("a restart that makes two patterns late loses neither's run", async 
   assertEquals(await runUntil(host, 83, EARLY), { runs: [10, 20, 80, 70], missed: [] });
 });
 
-virtualTest("a restart loses no run to a frequent pattern that is back first", async (_, host, store) => {
-  const frequent = "*/15 * * * * *";
-  await Promise.all([runUntil(host, 61, EARLY), runUntil(host, 61, frequent)]);
+const FREQUENT = "*/15 * * * * *";
+
+virtualTest("a restart loses no run to a frequent pattern that catches up first", async (_, host, store) => {
+  await Promise.all([runUntil(host, 61, EARLY), runUntil(host, 61, FREQUENT)]);
   await store.pass(19_000);
-  await runUntil(host, 95, frequent);
-  assertEquals((await runUntil(host, 96, EARLY)).runs.slice(-3), [75, 90, 70]);
+  await runUntil(host, 85, FREQUENT);
+  assertEquals((await runUntil(host, 86, EARLY)).runs.slice(-2), [75, 70]);
 });
 
-virtualTest("a run that an outage has delayed is not punctual", async (_, host, store) => {
+virtualTest("a run records its client's patterns, even if an outage delays it", async (_, host, store) => {
   await runUntil(host, 30, EARLY);
   const running = runUntil(host, 115, LATE);
   await store.pass(45_000);
@@ -259,19 +268,70 @@ virtualTest("a run that an outage has delayed is not punctual", async (_, host, 
   await store.pass(25_000);
   store.intercept = undefined;
   await running;
-  assertEquals((await runUntil(host, 116, EARLY)).runs, [10, 80, 70]);
+  assertEquals(await runUntil(host, 116, EARLY), { runs: [10, 80], missed: [[70, 70]] });
 });
 
-virtualTest("a pattern that is slow to reconnect after a restart loses nothing", async (_, host, store) => {
-  const frequent = "*/15 * * * * *";
-  await Promise.all([runUntil(host, 20, EARLY), runUntil(host, 20, frequent)]);
-  await store.pass(60_000);
+for (const [wasReplaced, runs] of [[false, [75, 90, 70]], [true, [75, 90]]] as const) {
+  virtualTest(
+    `a pattern that starts slowly is ${wasReplaced ? "still" : "not"} replaced`,
+    async (_, host, store) => {
+      await Promise.all([runUntil(host, wasReplaced ? 12 : 61, EARLY), runUntil(host, 61, FREQUENT)]);
+      await store.pass(19_000);
+      // Its first read fails, and it then sleeps through a run of the other pattern in its client.
+      const clock = { now: host.now, sleep: () => store.pass(15_000) };
+      const schedule = { name: "report", pattern: EARLY, timeZone: "UTC", onError() {} };
+      store.intercept = () => errorResponse("forbidden");
+      void runSchedule(host.client, schedule, clock);
+      await store.pass(100);
+      store.intercept = undefined;
+      assertEquals((await runUntil(host, 100, FREQUENT)).runs.slice(5), [...runs]);
+      await host.client.close();
+    },
+  );
+}
+
+virtualTest("a run that arrives late does not replace a later run's pattern", async (_, host, store) => {
   const slow = new VirtualHost(store);
+  const running = runUntil(slow, 50, EARLY);
+  await store.pass(1_000);
   slow.partitioned = true;
-  const running = runUntil(slow, 120, EARLY);
-  await runUntil(host, 95, frequent);
+  await runUntil(host, 25, LATE);
   slow.partitioned = false;
-  assertEquals((await running).runs, [10, 15, 75, 90, 70]);
+  await running;
+  await store.pass(35_000);
+  assertEquals(await runUntil(host, 86, LATE), { runs: [20, 10, 80], missed: [] });
+});
+
+virtualTest("a time that two clients share records the patterns of both", async (_, host, store) => {
+  const patterns = ["10,30 * * * * *", "10,40 * * * * *"];
+  await Promise.all(patterns.map((pattern) => runUntil(new VirtualHost(store), 15, pattern)));
+  await store.pass(30_000);
+  for (const [at, pattern] of patterns.entries()) await runUntil(host, 46 + at, pattern);
+  assertEquals((await runUntil(host, 48, EARLY)).runs, [10, 30, 40]);
+});
+
+virtualTest("a replica that starts takes no run from one that is cut off", async (_, host, store) => {
+  await runUntil(host, 30, LATE);
+  const slow = new VirtualHost(store);
+  const running = runUntil(slow, 110, EARLY);
+  await store.pass(1_000);
+  slow.partitioned = true;
+  await store.pass(44_000);
+  await runUntil(host, 76, EARLY);
+  slow.partitioned = false;
+  assertEquals((await running).runs, [20, 70]);
+});
+
+virtualTest("a run that a replaced pattern gave up is still another pattern's", async (_, host, store) => {
+  await runUntil(host, 15, EARLY);
+  const slow = new VirtualHost(store);
+  const running = runUntil(slow, 170, "10,20 * * * * *", HOUR_MS);
+  await store.pass(10_000);
+  slow.partitioned = true;
+  await store.pass(50_000);
+  await runUntil(host, 135, EARLY);
+  slow.partitioned = false;
+  assertEquals((await running).runs, [10, 20, 130, 70, 80, 140]);
 });
 
 for (const [when, fromMs] of [["before it has reached the cluster", 0], ["while it runs", 1_000]] as const) {
@@ -287,7 +347,7 @@ for (const [when, fromMs] of [["before it has reached the cluster", 0], ["while 
 }
 
 virtualTest(
-  "a process finishes catching up while another pattern runs punctually",
+  "a process finishes catching up while another client records a run",
   async (_, host, store) => {
     await runUntil(host, 1, EARLY);
     await store.pass(198_000);
@@ -298,33 +358,98 @@ virtualTest(
   },
 );
 
-virtualTest("no pattern repeats the runs that 0.1.0 has recorded", async (client, host, store) => {
+/** Stores a schedule's keys as 0.2.0 and 0.3.0 do. Both patterns were deployed at time 0. */
+async function storeOldState(client: Client, last: number, state?: { floor: string; patterns: object[] }) {
   for (const pattern of [EARLY, LATE]) await client.put(`cron/report/since/UTC ${pattern}`, toTime(0));
-  await client.put("cron/report/last", toTime(80));
-  await store.pass(135_000);
-  await runUntil(host, 136, EARLY, HOUR_MS);
-  assertEquals(await runUntil(host, 145, LATE, HOUR_MS), { runs: [130, 140], missed: [] });
-});
+  await client.put("cron/report/last", toTime(last));
+  if (state === undefined) return;
+  const patterns = state.patterns.map((each) => ({ timeZone: "UTC", since: toTime(0), ...each }));
+  await client.put("cron/report/patterns", { last: toTime(last), floor: state.floor, patterns });
+}
+
+for (const state of [undefined, { floor: toTime(80), patterns: [] }]) {
+  const how = state ? "as a later release's floor" : "itself";
+  virtualTest(`no pattern repeats the runs that 0.1.0 has recorded, ${how}`, async (client, host, store) => {
+    await storeOldState(client, 80, state);
+    await store.pass(135_000);
+    await runUntil(host, 136, EARLY, HOUR_MS);
+    assertEquals(await runUntil(host, 145, LATE, HOUR_MS), { runs: [130, 140], missed: [] });
+  });
+}
 
 for (const [outcome, runs] of [["enqueued", []], ["missed", [70]]] as const) {
   virtualTest(`a rollback understands a run that 0.2.0 has ${outcome}`, async (client, host, store) => {
-    const [since, last] = [toTime(0), toTime(80)];
-    const patterns = [
-      { timeZone: "UTC", pattern: EARLY, since, upTo: toTime(10) },
-      {
-        timeZone: "UTC",
-        pattern: LATE,
-        since,
-        upTo: last,
-        ...outcome === "missed" && { missed: [last, last] },
-      },
-    ];
-    await client.atomic().set(`cron/report/since/UTC ${EARLY}`, since).set("cron/report/last", last)
-      .set("cron/report/patterns", { last, floor: "", patterns }).commit();
+    const upTo = toTime(80);
+    const late = { pattern: LATE, upTo, ...outcome === "missed" && { missed: [upTo, upTo] } };
+    await storeOldState(client, 80, { floor: "", patterns: [{ pattern: EARLY, upTo: toTime(10) }, late] });
     await store.pass(90_000);
     assertEquals((await runUntil(host, 91, EARLY)).runs, [...runs]);
   });
 }
+
+virtualTest("patterns that 0.3.0 ran side by side both catch up", async (client, host, store) => {
+  const patterns = [
+    { pattern: EARLY, upTo: toTime(10), punctual: toTime(10) },
+    { pattern: LATE, upTo: toTime(20), punctual: "", outage: ["", toTime(25)] },
+  ];
+  await storeOldState(client, 20, { floor: "", patterns });
+  await store.pass(85_000);
+  await runUntil(host, 86, LATE);
+  assertEquals(await runUntil(host, 87, EARLY), { runs: [80, 70], missed: [] });
+});
+
+virtualTest("schedules with a name each fill one queue for their tenants", async (client, host, store) => {
+  const schedules = ["north", "south"].map((tenant) =>
+    startSchedule(host, undefined, undefined, { name: `report-${tenant}`, queue: "report", tenant })
+  );
+  await store.pass(25_000);
+  for (const { stop, errors } of schedules) assertEquals([await stop(), errors], [[10, 10, 20, 20], []]);
+  assertEquals((await client.queue("report").tenant("south").stats()).ready, 2);
+});
+
+for (const option of ["tenant", "group", "queue"]) {
+  virtualTest(
+    `a client refuses a second ${option} under one name, while the first runs`,
+    async (client, host) => {
+      const start = (name: string, handle = client) =>
+        startSchedule(host, undefined, LATE, { [option]: name }, handle);
+      const first = start("north");
+      const { message } = await assertRejects(() => start("south\u202e").running, Error);
+      assertMatch(
+        message,
+        new RegExp(`${option} "south\\\\xe2.*${option} "north"; give each its own name.*queue option`),
+      );
+      const others = [start("north"), start("south", client.database("other"))];
+      for (const { controller } of [first, ...others]) controller.abort();
+      await Promise.all([first, ...others, start("south")].map(({ stop }) => stop()));
+    },
+  );
+
+  for (const pattern of [EARLY, "10,50 * * * * *"]) {
+    virtualTest(`"${pattern}" reports a run that it loses to another ${option}`, async (_, host, store) => {
+      const slow = new VirtualHost(store);
+      slow.requestDelayMs = 50;
+      const winner = startSchedule(host, undefined, EARLY, { [option]: "north" });
+      const loser = startSchedule(slow, undefined, pattern, { [option]: "south" });
+      await store.pass(15_000);
+      await Promise.all([winner.stop(), loser.stop()]);
+      assertEquals([winner.errors.length, loser.errors.length], [0, 1]);
+      assertMatch(
+        loser.errors.join(),
+        /T00:00:10\S+ went to .*"north", not .*"south"; give each its own name/,
+      );
+    });
+  }
+}
+
+virtualTest("a redeploy can change a schedule's tenant without a report", async (_, host, store) => {
+  for (const tenant of ["north", "south"]) {
+    const { stop, errors } = startSchedule(host, undefined, undefined, { tenant });
+    await store.pass(12_000);
+    await stop();
+    assertEquals(errors, []);
+  }
+});
 
 virtualTest("each run's job has the schedule's options", async (client, host, store) => {
   const deduplication = { id: "run", until: "finished" } as const;
@@ -345,6 +470,12 @@ virtualTest("runCron rejects an invalid job option at its start", async (client)
   const schedule = { name: "a", pattern: "* * * * *", timeZone: "UTC", signal: AbortSignal.abort() };
   const { message } = await assertRejects(() => runCron(client, { ...schedule, priority: 0.5 }), Error);
   assertMatch(message, /^cron a: .*priority.*0\.5/);
+  await assertRejects(() => runCron(client, { ...schedule, queue: "" }), Error, "queue");
+  await assertRejects(
+    () => runCron(client, { ...schedule, name: "a".repeat(5_000), queue: "a" }),
+    Error,
+    "key",
+  );
 });
 
 virtualTest("runCron refuses a croner before 11.1", async (client) => {

@@ -11,6 +11,7 @@ import { QuotaExceededError } from "../../../src/client/mod.ts";
 import { type Client, connect, createClient } from "../../../mod.ts";
 import { startTestCluster } from "../../../testing.ts";
 import { HttpCluster } from "../../support/api/http_node.ts";
+import { readCodeBlocks } from "../../support/processes/sandbox.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { ROOT, tidyTest } from "../../support/source_files.ts";
@@ -112,6 +113,19 @@ testOnProcesses(
     assertEquals(await client.count({ prefix: "cron/" }), 8);
   },
 );
+
+testOnProcesses("the guide's schedule per tenant gives each tenant its runs", async () => {
+  await using cluster = await startTestCluster({ nodes: 1 });
+  const client = await cluster.connect(PATIENT);
+  const example = readCodeBlocks("guides/recipes", "Cron jobs", "js")[1]!.replace(
+    "30 3 * * *",
+    "* * * * * *",
+  );
+  const running = new Function("client", "runCron", `return (async () => { ${example} })()`)(client, runCron);
+  await waitFor("a run for each", async () => (await client.queue("invoices").tenants()).length === 2);
+  await client.close();
+  await running;
+});
 
 testOnProcesses("a cron schedule catches up within its grace period, unless it is new", async () => {
   await using cluster = await startTestCluster({ nodes: 1 });
