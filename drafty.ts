@@ -5,7 +5,5 @@
  */
 import { closeInspectorOnSignal, main, processIo } from "./src/cli/mod.ts";
 
-if (import.meta.main) {
-  closeInspectorOnSignal();
-  Deno.exit(await main(Deno.args, processIo()));
-}
+closeInspectorOnSignal();
+Deno.exit(await main(Deno.args, processIo()));
