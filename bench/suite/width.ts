@@ -11,6 +11,7 @@ import type { Driver, Task } from "../width/task.ts";
 import { DraftyCluster } from "./drafty_cluster.ts";
 import { EtcdCluster } from "./etcd_cluster.ts";
 import { waitForSnapshots } from "./host.ts";
+import { installCommand } from "./installed_command.ts";
 import { report, run, type Settings, timeMs } from "./measurement.ts";
 import { FASTEST } from "./width_report.ts";
 
@@ -94,7 +95,8 @@ export async function measureWidth(settings: Settings): Promise<void> {
   }
 }
 
-async function prepareInterfaces({ folder, programs }: Settings): Promise<Record<string, Interface>> {
+async function prepareInterfaces(settings: Settings): Promise<Record<string, Interface>> {
+  const { folder, programs } = settings;
   const bundle = `${folder}/drivers.mjs`;
   const source = fileURLToPath(new URL("../width/drivers.ts", import.meta.url));
   await run(Deno.execPath(), ["bundle", "--output", bundle, source]);
@@ -114,7 +116,7 @@ async function prepareInterfaces({ folder, programs }: Settings): Promise<Record
       operations: listOperations(libraryDriver),
       run: spawning("node", bundle, "library"),
     },
-    "CLI": { ...ofDrafty, ...inProcess(draftyDriver(programs.drafty)), peer: "etcdctl" },
+    "CLI": { ...ofDrafty, ...inProcess(draftyDriver(await installCommand(settings))), peer: "etcdctl" },
     "JSON API": { ...ofDrafty, operations: listOperations(jsonApiDriver), run: onDeno("jsonApi") },
     "Deno KV": {
       ...ofDrafty,
