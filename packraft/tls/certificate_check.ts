@@ -1,6 +1,6 @@
 /**
- * Verifies that a cluster CA issued a certificate, independently of the runtime. Deno 2.9's TLS client skips
- * checks for certificates that it cannot parse:
+ * Verifies that a cluster CA issued a certificate, independently of the runtime. Deno 2.9.6's TLS client
+ * skips checks for certificates that it cannot parse:
  *
  * - If the chain contains an X.509 v1 or v2 certificate, it verifies no signature. An attacker who knows the
  *   CA's name could impersonate a node.
