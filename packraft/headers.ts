@@ -11,7 +11,6 @@
 import { ByteArena } from "./bytes/byte_arena.ts";
 import { ByteReader } from "./bytes/byte_reader.ts";
 import { ByteWriter } from "./bytes/byte_writer.ts";
-import { formatHex, parseHex } from "./bytes/hex.ts";
 import { PackraftError } from "./errors.ts";
 import { MAX_HEADERS_BYTES, MAX_MACHINE_NAME_BYTES } from "./limits.ts";
 import { bytes, list, record, varint } from "./schema.ts";
@@ -102,16 +101,16 @@ export function encodeTraceParent({ traceId, spanId }: TraceParent): Uint8Array 
   return Uint8Array.of(
     TRACE,
     TRACE_ID_BYTES + SPAN_ID_BYTES,
-    ...parseHex(traceId),
-    ...parseHex(spanId),
+    ...Uint8Array.fromHex(traceId),
+    ...Uint8Array.fromHex(spanId),
   );
 }
 
 /** The trace parent in the headers of an envelope, if there is one. */
 export function decodeTraceParent(headers: Uint8Array): TraceParent | undefined {
   return readField(headers, TRACE, (reader) => ({
-    traceId: formatHex(reader.raw(TRACE_ID_BYTES)),
-    spanId: formatHex(reader.raw(SPAN_ID_BYTES)),
+    traceId: reader.raw(TRACE_ID_BYTES).toHex(),
+    spanId: reader.raw(SPAN_ID_BYTES).toHex(),
   }));
 }
 

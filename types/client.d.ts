@@ -1,8 +1,7 @@
 /**
- * The client runs on Node 26, Bun 1.2 and Deno 2.1, but shares its sources with the server, where Deno offers
- * newer built-ins such as `bytes.toHex()`. So `deno task check` also checks those sources against
- * `client.json`: ES2024, Node's types, and this file. Before you add to this file, try the built-in on all
- * three.
+ * The client runs on Node and Bun too, but shares its sources with the server, where Deno offers more built-ins,
+ * such as `Temporal`. So `deno task check` also checks those sources against `client.json`: its `lib`, Node's
+ * types, and this file. Before you add to either, try the built-in on all three runtimes.
  */
 // deno-lint-ignore-file no-explicit-any no-var
 

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { formatHex } from "../../packraft/mod.ts";
 import { NEWEST_VERSION, OLDEST_VERSION, TAG } from "./v8_tags.ts";
 
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -85,7 +84,7 @@ export class V8Input {
 
   /** @param bits the sign and length, if the caller has already read them */
   bigint(bits = this.varint()): bigint {
-    const digits = formatHex(this.raw(Math.floor(bits / 2)).reverse());
+    const digits = this.raw(Math.floor(bits / 2)).reverse().toHex();
     const magnitude = digits === "" ? 0n : BigInt(`0x${digits}`);
     return bits % 2 === 1 ? -magnitude : magnitude;
   }

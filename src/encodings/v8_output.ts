@@ -79,10 +79,7 @@ export class V8Output {
     const words = value === 0n ? 0 : Math.ceil(digits.length / (2 * BIGINT_DIGIT_BYTES));
     const byteCount = words * BIGINT_DIGIT_BYTES;
     this.varint(byteCount * 2 + (isNegative ? 1 : 0));
-    const padded = digits.padStart(2 * byteCount, "0");
-    for (let end = 2 * byteCount; end > 0; end -= 2) {
-      this.#writer.u8(Number.parseInt(padded.slice(end - 2, end), 16));
-    }
+    if (byteCount > 0) this.#writer.raw(Uint8Array.fromHex(digits.padStart(2 * byteCount, "0")).reverse());
   }
 
   /** Writes a tagged string. */

@@ -8,7 +8,6 @@
  *
  * @module
  */
-import { formatHex } from "../../packraft/mod.ts";
 import { runToEnd, type Sliced } from "./sliced.ts";
 import { V8Input } from "./v8_input.ts";
 import { decodeV8Number } from "./v8_numbers.ts";
@@ -410,7 +409,7 @@ class Formatter {
         yield;
       }
       const part = shown.subarray(start, start + BUFFER_BYTES_PER_SLICE);
-      this.#write(formatHex(part, " "));
+      this.#write(part.toHex().replaceAll(/..(?!$)/g, "$& "));
     }
     this.#write(shown.length < bytes.length ? ` … ${bytes.length} B>` : ">");
   }

@@ -150,7 +150,6 @@ export function warnMissingInternal(internal: string, consequence: string): void
  */
 function hideTlsChain(socket: { getPeerCertificate(withChain?: boolean): unknown }): void {
   const getCertificate = socket.getPeerCertificate.bind(socket);
-  // Pass no argument at all: with `false`, Bun 1.2 returns a certificate that cannot be verified.
   socket.getPeerCertificate = () => getCertificate();
 }
 
