@@ -16,7 +16,10 @@ import { run, runWith } from "../support/cli/capture.ts";
 
 async function startCluster() {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+  const folder = stack.adopt(
+    Deno.realPathSync(Deno.makeTempDirSync()),
+    (path) => Deno.removeSync(path, { recursive: true }),
+  );
   const settings = `[access]\ntokens = ${JSON.stringify(`${folder}/tokens.toml`)}`;
   const config = `${folder}/cluster.toml`;
   const node = '[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = 2';
