@@ -358,7 +358,7 @@ export class LeaseLostError extends ClientError {
 }
 
 /**
- * A worker no longer holds the claim on a queue message, so the outcome of its handler does not count. Either
+ * A worker no longer holds the claim on a queue message, so the success of its handler does not count. Either
  * the message was completed, deleted or delivered again, or the worker gave the claim up because its client
  * was closed or a request failed for good. In the latter cases, `cause` is the error that ended the worker.
  */
@@ -369,8 +369,17 @@ export class ClaimLostError extends ClientError {
   override readonly code = "claimLost";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
-  /** Always true, because a write that is aborted with this error may already have been sent. */
-  override readonly mayHaveTakenEffect = true;
+  /**
+   * True for a job's abort reason, because a write that is aborted with it may already have been sent. False
+   * for a write that was refused because it needs the claim.
+   */
+  declare readonly mayHaveTakenEffect: boolean;
+
+  /** `message` must be a single line. */
+  constructor(message: string | MessageParts, reason: string = "", mayHaveTakenEffect: boolean = true) {
+    super(message, reason);
+    this.mayHaveTakenEffect = mayHaveTakenEffect;
+  }
 }
 
 /** The changes that a watch or read needs have been compacted. Re-read the keys and watch from there. */

@@ -125,8 +125,10 @@ export {
   encodePayload,
   ENQUEUE_OPTIONS,
   type EnqueueOptions,
+  type OutcomeOptions,
 } from "./enqueues.ts";
 export { formatJobError, RetryLaterError } from "./job_errors.ts";
+export { addClaims, encodeJobResult } from "./job_results.ts";
 export {
   checkedQueueState,
   createQueueCalls,
@@ -170,6 +172,7 @@ export { explainOldNode, isTransient, REJECTION_MESSAGES, toRejectedError } from
 export { type QueueClock, WriteQueue } from "./session/write_queue.ts";
 export { type SessionWrite, type WriteSession, WriteWindow } from "./session/write_window.ts";
 export {
+  type Completion,
   decodeResult,
   encodeCommand,
   encodeQuery,
@@ -192,6 +195,7 @@ export {
   isFenced,
   isRecord,
   isSignal,
+  type JobHandle,
   type OptionSchema,
   pickCallOptions,
   pickReadOptions,

@@ -85,6 +85,12 @@ export interface SubmitOptions extends CallOptions {
   readonly requestId?: Uint8Array | undefined;
 }
 
+/** The arguments of `AtomicOperation.complete()`. */
+export interface Completion {
+  readonly job: unknown;
+  readonly result?: unknown;
+}
+
 export interface SubmitResult {
   readonly result: Uint8Array;
   readonly index: number;
@@ -145,10 +151,14 @@ export abstract class StoreCalls {
   }
 
   /**
-   * Commits a transaction exactly once. This base method does not implement the `fence` option: only a client
-   * has locks, so its subclass `RpcCalls` does.
+   * Commits a transaction exactly once. This base method implements neither `fence` nor `completions`: only a
+   * client has locks and jobs, so its subclass `RpcCalls` does.
    */
-  write(atomic: Atomic, options?: SubmitOptions & WriteOptions): Promise<WriteResult> {
+  write(
+    atomic: Atomic,
+    options?: SubmitOptions & WriteOptions,
+    _completions?: readonly Completion[],
+  ): Promise<WriteResult> {
     return this.command("atomic", atomic, options);
   }
 

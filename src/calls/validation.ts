@@ -79,6 +79,9 @@ export function suggestOption(name: string, known: readonly string[]): string | 
     return "only a Client's put(), delete(), deleteRange(), update(), increment(), touch(), " +
       "queue().enqueue() and atomic().commit() take a fence";
   }
+  if (name === "outcome" && known.includes("keysIfUndelivered")) {
+    return "only a Client's queue().enqueue() and atomic().enqueue() take an outcome";
+  }
   const synonyms = SYNONYMS.flatMap(([pattern, options]) => pattern.test(given) ? options : []);
   // Never suggest "insecure" for a misspelled option, since it turns off a safeguard.
   const candidates = known.filter((option) => option !== "insecure");
@@ -146,14 +149,23 @@ export interface WriteOptions extends CallOptions {
    * former holder cannot overwrite its successor's data. Otherwise the lock's `signal` is aborted, and the
    * call throws a `RejectedError` with the reason "lockNotHeld". `undefined` is a `RequestError`.
    *
+   * Or the `Job` of one of this client's handlers, in the same database. The cluster applies the write only
+   * while that delivery holds its claim. Otherwise `job.signal` is aborted, and the call throws a
+   * `ClaimLostError`.
+   *
    * @example
    * ```ts ignore
    * await using lock = await client.lock("report");
    * await client.put("report/status", "running", { fence: lock });
    * ```
    */
-  readonly fence?: { readonly fencingToken: string; readonly isHeld: boolean; release(): unknown };
+  readonly fence?:
+    | { readonly fencingToken: string; readonly isHeld: boolean; release(): unknown }
+    | JobHandle;
 }
+
+/** The `Job` that `listen()` passes to a handler. A copy of it will not do. */
+export type JobHandle = { readonly id: string; readonly attempt: number; readonly signal: AbortSignal };
 
 /** The options of a read. */
 export interface ReadOptions extends CallOptions {

@@ -74,6 +74,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     lock: ["l"],
     elect: ["l", () => {}],
     lockHolder: ["l"],
+    waitForOutcome: ["l"],
     tryLock: ["l"],
     observe: ["l"],
     getMany: [[]],
@@ -127,6 +128,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     deleteRange: [{ all: true }],
     sum: ["k", 1n],
     min: ["k", 1n],
+    complete: null, // its last argument is the result
     max: ["k", 1n],
     commit: [],
   }],

@@ -56,7 +56,9 @@ export class Fences {
     const grant = options.fence && this.#grants.get(options.fence);
     if (!grant) {
       throw new RequestError(
-        `option "fence" must be a Lock that this client has acquired, got ${describeFence(options.fence)}`,
+        `option "fence" must be a Lock that this client has acquired, or a handler's Job, got ${
+          describeFence(options.fence)
+        }`,
         "invalidOption",
       );
     }
@@ -78,6 +80,6 @@ export function lockNotHeld({ lease }: Grant): RejectedError {
 
 function describeFence(fence: WriteOptions["fence"]): string {
   if (fence === undefined) return "undefined; check the result of tryLock() first";
-  if (typeof fence?.release !== "function") return describeType(fence);
+  if (typeof (fence as { release?: unknown })?.release !== "function") return describeType(fence);
   return "a lock of another client; acquire it through the client that writes";
 }

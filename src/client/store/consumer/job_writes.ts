@@ -1,0 +1,50 @@
+/**
+ * The writes in flight that complete a job or are fenced by it. A worker's commands are urgent, so they would
+ * overtake these writes, and take away the claim that the writes need. The worker therefore waits for them.
+ *
+ * @module
+ */
+
+export class JobWrites {
+  /** Whether a transaction is known to have completed the job. */
+  isCompleted = false;
+  readonly #pending = new Set<Promise<unknown>>();
+  #completionCount = 0;
+  readonly #afterCompletions: (() => void)[] = [];
+
+  get isEmpty(): boolean {
+    return this.#pending.size === 0;
+  }
+
+  /** Whether a transaction that would complete the job is in flight. */
+  get isCompleting(): boolean {
+    return this.#completionCount > 0;
+  }
+
+  add(write: Promise<unknown>): void {
+    const remove = () => this.#pending.delete(write);
+    this.#pending.add(write);
+    write.then(remove, remove);
+  }
+
+  /** Resolves when the writes that are in flight now have settled. */
+  settled(): Promise<unknown> {
+    return Promise.allSettled(this.#pending);
+  }
+
+  startCompletion(): void {
+    this.#completionCount++;
+  }
+
+  endCompletion(isCommitted: boolean): void {
+    this.isCompleted ||= isCommitted;
+    if (--this.#completionCount > 0) return;
+    for (const run of this.#afterCompletions.splice(0)) run();
+  }
+
+  /** Calls `run` as soon as no completion is in flight, and before the handler can start another. */
+  afterCompletions(run: () => void): void {
+    if (this.isCompleting) this.#afterCompletions.push(run);
+    else run();
+  }
+}

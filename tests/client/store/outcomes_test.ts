@@ -1,0 +1,303 @@
+/** The results of jobs, and waits for their outcomes, with the real store on virtual time. */
+import { assert, assertEquals, assertMatch, assertRejects, assertStrictEquals } from "@std/assert";
+import { type ClientRequest, MAX_JOB_RESULT_BYTES, MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
+import {
+  type Client,
+  ClientClosedError,
+  ForbiddenError,
+  type JobOutcome,
+  Kv,
+  NonRetryableError,
+  RejectedError,
+  RequestError,
+  RpcCalls,
+  TimeoutError,
+} from "../../../src/client/mod.ts";
+import {
+  slowVirtualTest,
+  VirtualHost,
+  type VirtualStore,
+  virtualTest,
+} from "../../support/client/virtual_store.ts";
+
+function enqueue(client: Client, key: string, message: unknown = key, ttlMs = 600_000) {
+  return client.queue().enqueue(message, { outcome: { key, ttlMs } });
+}
+
+const getResult = (outcome: JobOutcome) => outcome.state === "completed" ? outcome.result : outcome.state;
+const range = (length: number) => Array.from({ length }, (_, at) => at);
+
+function recordRequests(store: VirtualStore): ClientRequest[] {
+  const requests: ClientRequest[] = [];
+  store.onRequest = (request) => requests.push(request);
+  return requests;
+}
+
+function countWatches(requests: ClientRequest[]): number {
+  const count = (name: string) => requests.filter(({ type }) => type === name).length;
+  return count("SubscribeRequest") - count("UnsubscribeRequest");
+}
+
+for (const database of ["", "shop", "etcd"]) {
+  virtualTest(`a wait returns how a job ended, in database "${database}"`, async (root, host, store) => {
+    const client = database === "" ? root : root.database(database);
+    const keys = ["runs/done", "runs/empty", "runs/failed", "runs/cancelled", "runs/purged"];
+    const ids = [];
+    for (const key of keys.slice(0, -1)) ids.push((await enqueue(client, key)).id);
+    ids.push((await client.queue("other").enqueue(1, { outcome: { key: keys[4]!, ttlMs: 600_000 } })).id);
+    assertEquals((await client.get(keys[0]!))?.json(), { state: "pending", id: ids[0] });
+    const waiting = Promise.all(keys.map((key) => client.waitForOutcome(key)));
+    await store.pass(100);
+    await client.queue().cancel(ids[3]!);
+    await client.queue("other").purge({ state: "ready" });
+    void client.queue().listen((key) => {
+      if (key === "runs/failed") throw new NonRetryableError("no such month");
+      if (key === "runs/done") return { pages: 3, at: new Date(0), big: 2 ** 70 };
+    }, { onError() {} });
+    const expected = [
+      { state: "completed", id: ids[0], result: { pages: 3, at: "1970-01-01T00:00:00.000Z", big: 2 ** 70 } },
+      { state: "completed", id: ids[1] },
+      { state: "failed", id: ids[2], error: "NonRetryableError: no such month" },
+      { state: "cancelled", id: ids[3] },
+      { state: "cancelled", id: ids[4] },
+    ];
+    assertEquals<unknown>(await waiting, expected);
+    assertEquals<unknown>(await Promise.all(keys.map((key) => client.waitForOutcome(key))), expected);
+    assertEquals((await client.getMany(keys)).map((entry) => entry?.json()), expected);
+    await root.close();
+    assertEquals(host.warnings, []);
+  });
+}
+
+virtualTest("a result that cannot be recorded is left out, and its job runs once", async (client) => {
+  const circular: Record<string, unknown> = {};
+  circular.self = circular;
+  const cases: [unknown, RegExp][] = [
+    ["x".repeat(MAX_JOB_RESULT_BYTES - 1), /at most 262144 bytes as JSON, got 262145/],
+    [{ total: 1n }, /result\.total.*bigint/],
+    [new Map(), /Map/],
+    [new Uint8Array(1), /Uint8Array/],
+    [circular, /circular/],
+    [() => {}, /function/],
+    [{ toJSON: () => assert(false, "é".repeat(1_000)) }, /é{50}$/],
+  ];
+  for (const at of cases.keys()) await enqueue(client, `key${at}`, at);
+  void client.queue<number>().listen((at) => cases[at]![0]);
+  for (const [at, [, pattern]] of cases.entries()) {
+    const outcome = await client.waitForOutcome(`key${at}`);
+    assert(outcome.state === "completed" && !("result" in outcome));
+    assertMatch(outcome.resultError!, pattern);
+  }
+  assertEquals((await client.queue().stats()).failedAttempts, 0);
+  await client.close();
+});
+
+virtualTest("a result does not make its transaction too large", async (client) => {
+  await enqueue(client, "key");
+  void client.queue().listen((_, job) =>
+    client.atomic().set("a", new Uint8Array(MAX_VALUE_BYTES)).set("b", new Uint8Array(400_000))
+      .complete(job, "x".repeat(200_000)).commit()
+  );
+  const outcome = await client.waitForOutcome("key");
+  assert(outcome.state === "completed" && outcome.resultError && await client.get("b"));
+  await client.close();
+});
+
+virtualTest("a result is not touched unless its job has an outcome", async (client, _, store) => {
+  let touchCount = 0;
+  const result = { toJSON: () => ++touchCount };
+  for (const completes of [false, true]) await client.queue().enqueue(completes);
+  void client.queue().listen(async (completes, job) => {
+    if (completes) await client.atomic().complete(job, result).commit();
+    return result;
+  });
+  await store.pass(100);
+  assertEquals([(await client.queue().stats()).completed, touchCount], [2, 0]);
+  await client.close();
+});
+
+slowVirtualTest("large results take several commands, and keep their claims", async (client, host, store) => {
+  for (const at of range(60)) await enqueue(client, `key${at}`);
+  const worker = new VirtualHost(store);
+  const { promise, resolve } = Promise.withResolvers<string>();
+  let runCount = 0;
+  const handle = () => (runCount++, promise);
+  void worker.client.queue().listen(handle, { concurrency: 60, claimTtlMs: 1_000 });
+  await store.pass(500);
+  void client.queue().listen(handle);
+  worker.requestDelayMs = 100; // so that the results take three times as long as a claim lasts
+  const result = "x".repeat(MAX_JOB_RESULT_BYTES - 2);
+  resolve(result);
+  for (const at of range(60)) assert(getResult(await client.waitForOutcome(`key${at}`)) === result);
+  assertEquals([runCount, worker.warnings, host.warnings], [60, [], []]);
+  await Promise.all([client.close(), worker.client.close()]);
+});
+
+virtualTest(
+  "a wait rejects as soon as its key is missing, deleted or something else",
+  async (client, _, store) => {
+    const findReason = async (waiting: Promise<unknown>) =>
+      (await assertRejects(() => waiting, RejectedError)).reason;
+    assertEquals(await findReason(client.waitForOutcome("key")), "keyNotFound");
+    for (const value of [undefined, "text", null, { state: "completed" }, { state: "done", id: "1" }]) {
+      await enqueue(client, "key");
+      const reason = findReason(client.waitForOutcome("key"));
+      await store.pass(100);
+      await (value === undefined ? client.delete("key") : client.put("key", value));
+      assertEquals(await reason, value === undefined ? "keyNotFound" : "notOutcome");
+      assertEquals(await findReason(client.waitForOutcome("key")), await reason);
+    }
+  },
+);
+
+virtualTest(
+  "a wait sends nothing while it waits, and leaves nothing when it ends",
+  async (client, host, store) => {
+    await enqueue(client, "key");
+    const requests = recordRequests(store);
+    const stop = new AbortController();
+    const aborted = assertRejects(() => client.waitForOutcome("key", { signal: stop.signal }));
+    const timedOut = assertRejects(() => client.waitForOutcome("key", { timeoutMs: 20_000 }), TimeoutError);
+    await store.pass(19_000);
+    assertEquals(requests.filter(({ type }) => type === "QueryRequest").length, 1);
+    assertEquals([(await timedOut).reason, (await timedOut).operation], ["noOutcome", "waitForOutcome"]);
+    stop.abort();
+    assertStrictEquals(await aborted, stop.signal.reason);
+    assertStrictEquals(
+      await assertRejects(() => client.waitForOutcome("key", { signal: stop.signal })),
+      await aborted,
+    );
+    await store.pass(100);
+    assertEquals(countWatches(requests), 0);
+    await assertRejects(() => client.waitForOutcome("key", { timeoutMs: -1 }), RequestError);
+    const closed = assertRejects(
+      () => client.waitForOutcome("key", { timeoutMs: 20_000 }),
+      ClientClosedError,
+    );
+    await store.pass(100);
+    await client.close();
+    await closed;
+    await assertRejects(() => client.waitForOutcome("key"), ClientClosedError);
+    assertEquals(host.timers.size, 0);
+  },
+);
+
+virtualTest("a wait follows the job that takes its key over", async (client, _, store) => {
+  const { id: first } = await enqueue(client, "key");
+  const waiting = client.waitForOutcome("key");
+  await store.pass(100);
+  const committed = await client.atomic().delete("key")
+    .enqueue("default", 2, { outcome: { key: "key", ttlMs: 1 } }).commit();
+  assert(committed.ok);
+  const second = committed.messageIds![0]!;
+  for (const id of [first, second]) await client.queue().cancel(id);
+  assertEquals(await waiting, { state: "cancelled", id: second });
+});
+
+virtualTest(
+  "a wait sees no outcome from before it started, and misses none after",
+  async (client, host, store) => {
+    for (const at of range(20)) await enqueue(client, `idle${at}`);
+    const { id: first } = await enqueue(client, "key");
+    // The watches deliver nothing until they are merged into one, which starts before the first job ends.
+    store.intercept = ({ type }) =>
+      type === "SubscribeRequest"
+        ? { [Symbol.asyncIterator]: () => ({ next: () => new Promise(() => {}) }) }
+        : undefined;
+    const early = client.waitForOutcome("key");
+    await store.pass(10);
+    await client.queue().cancel(first);
+    const { id: second } = await enqueue(client, "key");
+    const late = client.waitForOutcome("key");
+    await store.pass(10);
+    for (const at of range(20)) {
+      if (at === 6) store.intercept = undefined;
+      client.waitForOutcome(`idle${at}`).catch(() => {});
+      await store.pass(10);
+    }
+    assertEquals((await early).id, first);
+    assert(host.now() < 1_000);
+    await client.queue().cancel(second);
+    assertEquals((await late).id, second);
+    await client.close();
+  },
+);
+
+slowVirtualTest("waits go on through an outage and a compaction", async (client, host, store) => {
+  const other = new VirtualHost(store).client;
+  const ids = [(await enqueue(client, "before")).id, (await enqueue(client, "during")).id];
+  const waits = [client.waitForOutcome("before")];
+  await store.pass(100);
+  host.partitioned = true;
+  waits.push(client.waitForOutcome("during"));
+  for (const id of ids) await other.queue().cancel(id);
+  for (const _ of range(60)) await other.put("large", new Uint8Array(MAX_VALUE_BYTES));
+  await store.pass(60_000);
+  const requests = recordRequests(store);
+  host.partitioned = false;
+  assertEquals((await Promise.all(waits)).map(({ id }) => id), ids);
+  assertEquals(requests.filter(({ type }) => type === "QueryRequest").length, 2, "both keys were read");
+  assertMatch(host.warnings[0]!, /waitForOutcome\(\)/);
+  await Promise.all([client.close(), other.close()]);
+});
+
+virtualTest("a forbidden key fails only its own wait", async (client, _, store) => {
+  const keys = range(20).map((at) => at === 7 ? "secret" : `key${at}`);
+  for (const key of keys) await enqueue(client, key);
+  store.intercept = (request) =>
+    request.type === "QueryRequest" && new TextDecoder().decode(request.query).includes("secret")
+      ? {
+        type: "ErrorResponse",
+        code: "forbidden",
+        outcome: "notDone",
+        retryAfterMs: 0,
+        message: "no",
+        reason: "",
+      }
+      : undefined;
+  const waiting = Promise.all(
+    keys.map((key) => client.waitForOutcome(key).then(getResult, (error) => error)),
+  );
+  await store.pass(100);
+  void client.queue().listen((key) => key);
+  const results = await waiting;
+  assert(results[7] instanceof ForbiddenError);
+  assertEquals(results.with(7, "secret"), keys);
+  await client.close();
+});
+
+for (
+  const [name, count, keyBytes, gapMs, maxWatches] of [
+    ["at once", 10_000, 8, 0, 100],
+    ["one by one", 500, 8, 5, 20],
+    ["with long keys", 200, 2_000, 0, 7],
+  ] as const
+) {
+  slowVirtualTest(`${count} waits that start ${name} share their watches`, async (client, _, store) => {
+    const keys = range(count).map((at) => `${at}`.padStart(keyBytes, "k"));
+    await Promise.all(keys.map((key) => enqueue(client, key)));
+    const requests = recordRequests(store);
+    const waits = [];
+    for (const key of keys) {
+      waits.push(client.waitForOutcome(key).then(getResult));
+      if (gapMs > 0) await store.pass(gapMs);
+    }
+    await store.pass(100);
+    assert(countWatches(requests) <= maxWatches, `${countWatches(requests)} watches`);
+    void client.queue().listen((key) => key, { concurrency: 100 });
+    assertEquals(await Promise.all(waits), keys);
+    await client.close();
+  });
+}
+
+virtualTest("an outcome needs a key and a TTL, and Deno KV's enqueue takes none", async (client, host) => {
+  for (const outcome of [null, "key", { key: "key" }, { ttlMs: 1 }, { key: "key", ttlMs: 1, ttl: 1 }]) {
+    await assertRejects(() => client.queue().enqueue(1, { outcome } as never), RequestError, "outcome");
+  }
+  const kv = new Kv(new RpcCalls(host.rpc, host), "default");
+  await assertRejects(
+    () => kv.enqueue(1, { outcome: { key: ["a"], ttlMs: 1 } } as never),
+    TypeError,
+    "outcome",
+  );
+});
