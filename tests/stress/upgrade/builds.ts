@@ -24,7 +24,6 @@ export class Build {
   constructor(
     readonly version: string,
     readonly program: string,
-    readonly libraryUrl: string,
     readonly library: typeof currentLibrary,
   ) {}
 
@@ -68,15 +67,14 @@ export async function buildRelease(version: string, folder: string): Promise<Bui
   const [program, library] = [`${source}-drafty.js`, `${source}-client.js`];
   await runTool(source, Deno.execPath(), "task", "build", program);
   await runTool(source, Deno.execPath(), "bundle", "--output", library, "src/client/public.ts");
-  const libraryUrl = pathToFileURL(library).href;
-  return new Build(version, program, libraryUrl, await import(libraryUrl));
+  return new Build(version, program, await import(pathToFileURL(library).href));
 }
 
 /** Builds the working tree in `folder`. */
 export async function buildCurrent(folder: string): Promise<Build> {
   const program = `${folder}/drafty-current.js`;
   await writeBundle(program);
-  return new Build(VERSION, program, import.meta.resolve("../../../src/client/public.ts"), currentLibrary);
+  return new Build(VERSION, program, currentLibrary);
 }
 
 async function runTool(cwd: string, program: string, ...args: string[]): Promise<void> {

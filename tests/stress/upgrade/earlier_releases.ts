@@ -1,6 +1,5 @@
 /**
- * Checks that the working tree opens what a release before the last has stored. Their nodes need not share a
- * cluster.
+ * Checks that the working tree opens what a release has stored, without sharing a cluster with its nodes.
  *
  * @module
  */

@@ -13,5 +13,11 @@ if (problem !== undefined) {
   Deno.exit(2);
 }
 exitOnSignals();
-await runUpgrade({ stepMs: 10_000, opensEarlierReleases: true, log: console.log });
+await runUpgrade({
+  stepMs: 10_000,
+  backlog: 8_000,
+  requiresOverlap: true,
+  opensEarlierReleases: true,
+  log: console.log,
+});
 console.log("passed: nothing acknowledged was lost, and no node diverged");

@@ -1,141 +1,97 @@
 /**
- * What the last release lacks. Add each feature of the working tree's feature level here.
+ * What the last release lacks. Add each feature of the working tree's feature level to one of the three tables,
+ * and empty them after a release.
  *
  * @module
  */
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { type Client, ClientError } from "../../../src/client/public.ts";
-import { eventually } from "../../support/waiting.ts";
-import { TIMEOUT_MS } from "./workload.ts";
+import { assertEquals, assertRejects } from "@std/assert";
+import { type Client, ClientError, type Queue } from "../../../src/client/public.ts";
+import { JsonWorker } from "./workers.ts";
 
-const QUEUE = "controlled";
-const DAY_MS = 86_400_000;
+/** What each use of a feature gets. The queue is new, and the worker claims from it. */
+interface Context {
+  readonly client: Client;
+  readonly queue: Queue<string>;
+  readonly worker: JsonWorker;
+}
+type Use = (context: Context) => Promise<unknown>;
 
-type Features = Readonly<Record<string, (client: Client) => Promise<unknown>>>;
-
-/** Each needs every node to be upgraded. */
-const COMMANDS: Features = {
-  "a tenant's job": (client) => client.queue(QUEUE).enqueue("job", { tenant: "a" }),
-  "a limit for each tenant": (client) => client.queue(QUEUE).configure({ tenantConcurrency: 1 }),
-  "a limit for one tenant": (client) => client.queue(QUEUE).tenant("a").configure({ concurrency: 2 }),
-  "pausing a tenant": (client) => client.queue(QUEUE).tenant("a").pause(),
-  "purging a tenant": (client) => client.queue(QUEUE).tenant("a").purge(),
-  "a timed pause": (client) => client.queue(QUEUE).pause({ forMs: 100 }),
-  "updating a job": (client) => client.queue(QUEUE).update("00000000000000010000", "job"),
-  "a conditional update": (client) =>
-    client.queue(QUEUE).update("00000000000000010000", "job", { ifChecksum: "00000000" }),
-  "replacing a duplicate": (client) =>
-    client.queue(QUEUE).enqueue("job", { deduplication: { id: "a", until: "started", replace: true } }),
-};
-/** Each needs the node that serves it to be upgraded. */
-const QUERIES: Features = {
-  "listing tenants": (client) => client.queue(QUEUE).tenants(),
-  "a tenant's counts": (client) => client.queue(QUEUE).tenant("a").stats(),
-  "a tenant's groups": (client) => client.queue(QUEUE).tenant("a").groups(),
-  "a tenant's jobs": (client) => Array.fromAsync(client.queue(QUEUE).tenant("a").list("ready")),
+/** New commands. Each must fail with `levelTooLow` until every node is upgraded, and then succeed. */
+const COMMANDS: Readonly<Record<string, Use>> = {
+  "a conditional update": ({ queue }) =>
+    queue.update("00000000000000010000", "job", { ifChecksum: "00000000" }),
 };
 
-export async function assertRefused(client: Client): Promise<void> {
-  for (const [name, use] of Object.entries(COMMANDS)) {
-    const { reason } = await assertRejects(() => use(client), ClientError, "upgrade", name);
-    assertEquals(reason, "levelTooLow", name);
+/** New queries. Each must ask for an upgrade at a node of the last release, and succeed at an upgraded one. */
+const QUERIES: Readonly<Record<string, Use>> = {};
+
+/** New rules for existing commands, with what `observe` must return below the level and above it. */
+const RULES: Readonly<Record<string, { observe: Use; below: unknown; above: unknown }>> = {
+  "a purge that waits for due jobs spares the next enqueue": {
+    async observe({ client, queue }) {
+      // They fall due together, and are more than the store makes ready in one entry.
+      await queue.pause();
+      await Promise.all([1, 2].map(() => {
+        const transaction = client.atomic();
+        for (let n = 0; n < 1_000; n++) transaction.enqueue(queue, "due", { group: "a", delayMs: 1 });
+        return transaction.commit();
+      }));
+      await Promise.all([queue.purge({ state: "ready" }), queue.enqueue("later", { group: "b" })]);
+      return await Array.fromAsync(queue.list("ready", { group: "b" }), ({ message }) => message);
+    },
+    below: ["later"],
+    above: ["later"],
+  },
+  "a debounced job that fails beside its successor is not retried": {
+    async observe({ queue, worker }) {
+      const deduplication = { id: "a", until: "started", replace: true } as const;
+      await queue.enqueue("old", { deduplication, backoffScheduleMs: [3_600_000] });
+      const receipt = await worker.claim();
+      await queue.enqueue("new", { deduplication });
+      await worker.settle("fail", receipt, { error: "on purpose" });
+      const { ready, delayed } = await queue.stats();
+      return { ready, delayed };
+    },
+    below: { ready: 1, delayed: 1 },
+    above: { ready: 1, delayed: 0 },
+  },
+};
+
+/** Uses every new feature, and checks the outcome that the cluster's level or its nodes call for. */
+export class NewFeatures {
+  #queueCount = 0;
+
+  /** @param client of the working tree */
+  constructor(readonly client: Client, readonly httpUrl: string) {}
+
+  /** For a cluster whose nodes all run the last release. */
+  async assertQueriesRefused(): Promise<void> {
+    for (const [name, use] of Object.entries(QUERIES)) {
+      await assertRejects(() => this.#run(use), ClientError, "upgrade the nodes", name);
+    }
   }
-}
 
-/** @param client of a cluster whose nodes all run the last release */
-export async function assertQueriesRefused(client: Client): Promise<void> {
-  for (const [name, use] of Object.entries(QUERIES)) {
-    await assertRejects(() => use(client), ClientError, "upgrade the nodes", name);
+  async assertBelowLevel(): Promise<void> {
+    for (const [name, use] of Object.entries(COMMANDS)) {
+      const { reason } = await assertRejects(() => this.#run(use), ClientError, "upgrade", name);
+      assertEquals(reason, "levelTooLow", name);
+    }
+    await this.#assertRules("below");
   }
-}
 
-export async function assertAvailable(client: Client): Promise<void> {
-  for (const use of Object.values({ ...COMMANDS, ...QUERIES })) await use(client);
-}
-
-/**
- * Checks that the last release's worker obeys groups through retries, with or without a tenant, and that
- * its CLI shows their jobs.
- *
- * @param runOld runs a command of the last release
- */
-export async function assertOldClientsObeyGroups(
-  client: Client,
-  oldClient: Client,
-  runOld: (...args: string[]) => Promise<string>,
-): Promise<void> {
-  const jobs = ["a", "b"].flatMap((group) => [1, 2, 3].map((n) => `${group}${n}`));
-  for (const job of jobs) {
-    const tenant = job.startsWith("b") ? "b" : undefined;
-    await client.queue("grouped").enqueue(job, { tenant, group: "same", backoffScheduleMs: [50] });
+  async assertAboveLevel(): Promise<void> {
+    for (const use of Object.values({ ...COMMANDS, ...QUERIES })) await this.#run(use);
+    await this.#assertRules("above");
   }
-  assertStringIncludes(await runOld("queue", "list", "grouped"), "b3");
-  assertStringIncludes(await runOld("queue", "stats", "grouped"), "6");
 
-  const starts: string[] = [];
-  const stop = new AbortController();
-  const worker = oldClient.queue<string>("grouped").listen((job) => {
-    starts.push(job);
-    assert(starts.indexOf(job) < starts.length - 1, "each first attempt fails");
-  }, { concurrency: 10, signal: stop.signal, onError: () => {} });
-  await eventually("two starts of each job", TIMEOUT_MS, () => starts.length >= 2 * jobs.length);
-  stop.abort();
-  await worker;
-  const byGroup = starts.toSorted((a, b) => a[0]!.localeCompare(b[0]!));
-  assertEquals(byGroup, jobs.flatMap((job) => [job, job]));
-}
-
-/**
- * Checks that the last release's worker obeys tenants' pauses and limits, and that its CLI can look up,
- * retry, cancel and purge their jobs.
- *
- * @param runOld runs a command of the last release
- */
-export async function assertOldClientsObeyTenants(
-  client: Client,
-  oldClient: Client,
-  runOld: (...args: string[]) => Promise<string>,
-): Promise<void> {
-  const queue = client.queue<string>("tenants");
-  const enqueue = (job: string, delayMs = 0) => queue.enqueue(job, { tenant: job[0], delayMs });
-  const runQueue = (command: string, ...args: string[]) => runOld("queue", command, queue.name, ...args);
-  await queue.configure({ tenantConcurrency: 1 });
-  await queue.tenant("c").pause();
-  for (const job of ["a1", "a2", "b1", "b2", "c1"]) await enqueue(job);
-  const [cancelled, retried] = [await enqueue("a3"), await enqueue("c2", DAY_MS)];
-  assertStringIncludes(await runQueue("get", cancelled.id), "a3");
-  await runQueue("cancel", cancelled.id, "--yes");
-  await runQueue("retry", retried.id);
-  // The last release writes only the settings that it knows.
-  await runQueue("configure", "--concurrency", "10");
-
-  const starts: string[] = [];
-  let finish = Promise.withResolvers<void>();
-  const stop = new AbortController();
-  const worker = oldClient.queue<string>(queue.name).listen((job) => {
-    starts.push(job);
-    return finish.promise;
-  }, { concurrency: 10, claimTtlMs: TIMEOUT_MS, signal: stop.signal });
-  const expectRunning = async (...jobs: string[]) => {
-    await eventually(`${jobs} to start`, TIMEOUT_MS, () => starts.length >= jobs.length);
-    assertEquals([starts.splice(0).sort(), (await queue.stats()).claimed], [jobs, jobs.length]);
-    const running = finish;
-    finish = Promise.withResolvers();
-    running.resolve();
-  };
-  try {
-    await expectRunning("a1", "b1");
-    await expectRunning("a2", "b2");
-    await eventually("the jobs to end", TIMEOUT_MS, async () => (await queue.stats()).claimed === 0);
-    await queue.tenant("c").resume();
-    await expectRunning("c1");
-    await expectRunning("c2");
-  } finally {
-    finish.resolve();
-    stop.abort();
-    await worker;
+  async #assertRules(side: "below" | "above"): Promise<void> {
+    for (const [name, rule] of Object.entries(RULES)) {
+      assertEquals(await this.#run(rule.observe), rule[side], `${name}, ${side} the level`);
+    }
   }
-  for (const job of ["a4", "b4"]) await enqueue(job);
-  await runQueue("purge", "--yes");
-  assertEquals(await queue.tenants(), []);
+
+  #run(use: Use): Promise<unknown> {
+    const queue = this.client.queue<string>(`feature-${++this.#queueCount}`);
+    return use({ client: this.client, queue, worker: new JsonWorker(this.httpUrl, queue.name) });
+  }
 }

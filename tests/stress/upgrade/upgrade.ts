@@ -1,27 +1,23 @@
 /**
  * Upgrades three nodes from the last release to the working tree, one at a time, while applications of both
- * versions use them. Then opens what the earlier releases have stored.
+ * versions use them. Then opens what each release has stored.
  *
  * @module
  */
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Client } from "../../../src/client/public.ts";
+import { type Client, createClient } from "../../../src/client/public.ts";
 import { RELEASES } from "../../fixtures/released.ts";
 import { NodeCluster } from "../../support/processes/cluster.ts";
 import { eventually } from "../../support/waiting.ts";
+import { type BackgroundWork, prepareNewSettings, preparePurge } from "./background_work.ts";
 import { type Build, buildCurrent, buildRelease } from "./builds.ts";
 import { verifyEarlierRelease } from "./earlier_releases.ts";
 import { storeHeldJobs, storeJobsDueSoon, verifyHeldJobs, verifyJobsDueSoon } from "./held_jobs.ts";
-import {
-  assertAvailable,
-  assertOldClientsObeyGroups,
-  assertOldClientsObeyTenants,
-  assertQueriesRefused,
-  assertRefused,
-} from "./new_features.ts";
-import { startPurge } from "./purges.ts";
+import { NewFeatures } from "./new_features.ts";
+import { assertOldClientsObeyGroups, assertOldClientsObeyTenants } from "./old_clients.ts";
 import { saveFiles, verifySavedFiles } from "./saved_files.ts";
+import { bringTenantsToLimits } from "./tenants_at_limits.ts";
 import { storeWaitingJobs, verifyWaitingJobs } from "./waiting_jobs.ts";
 import { TIMEOUT_MS, Workload } from "./workload.ts";
 
@@ -32,7 +28,11 @@ const EXIT_NEEDS_NEWER_VERSION = 10;
 export interface UpgradeOptions {
   /** How long the applications run after each step, at least. */
   readonly stepMs: number;
-  /** Whether to also build the releases before the last, and open what they store. */
+  /** How many jobs each purge deletes, and how many groups get new settings, while the level rises. */
+  readonly backlog: number;
+  /** Whether to fail if any of that work ends before the level has risen. It needs a large `backlog`. */
+  readonly requiresOverlap: boolean;
+  /** Whether to also build the releases before the last, and open what each release stores. */
   readonly opensEarlierReleases: boolean;
   readonly log: (line: string) => void;
 }
@@ -48,9 +48,10 @@ export async function runUpgrade(options: UpgradeOptions): Promise<void> {
   await upgradeCluster(cluster, old, current, options);
   if (!options.opensEarlierReleases) return;
   await cluster.killAll();
-  for (const version of versions) {
+  for (const version of [...versions, old.version]) {
     log(`opening a directory, a backup and an export of ${version}`);
-    await verifyEarlierRelease(await buildRelease(version, cluster.directory), current);
+    const release = version === old.version ? old : await buildRelease(version, cluster.directory);
+    await verifyEarlierRelease(release, current);
   }
 }
 
@@ -58,8 +59,9 @@ async function upgradeCluster(
   cluster: NodeCluster,
   old: Build,
   current: Build,
-  { stepMs, log }: UpgradeOptions,
+  options: UpgradeOptions,
 ) {
+  const { stepMs, log } = options;
   await using cleanup = new AsyncDisposableStack();
   const nodes = new Nodes(cluster);
   const workloads: Workload[] = [];
@@ -87,7 +89,8 @@ async function upgradeCluster(
     for (const build of [old, current]) {
       workloads.push(cleanup.use(new Workload(build, await nodes.connect(build), nodes.servers, version)));
     }
-    await assertQueriesRefused(client);
+    const features = new NewFeatures(client, nodes.httpUrl);
+    await features.assertQueriesRefused();
 
     await step("upgrading node 1", () => nodes.restart(1, current));
     await step(`node 2, of ${old.version}, installs a snapshot of node 1`, () => nodes.resync(2, 1));
@@ -98,10 +101,10 @@ async function upgradeCluster(
       await cluster.node(2).kill();
       await cluster.node(2).start();
     });
-    await step("new features are refused by a leader of either version", async () => {
+    await step("new features are off under a leader of either version", async () => {
       for (const leader of [3, 1]) {
         await nodes.makeLeader(leader);
-        await assertRefused(client);
+        await features.assertBelowLevel();
       }
     });
     await step("rolling node 1 back with a snapshot that it wrote, and upgrading it again", async () => {
@@ -111,11 +114,11 @@ async function upgradeCluster(
       await nodes.restart(1, current);
     });
     await step(
-      "upgrading node 3 during purges; suspects and delayed jobs run, and new features work",
+      "upgrading node 3 during purges and changes of settings; limits hold, and new features work",
       async () => {
-        await crossLevel(nodes, old, current, client);
+        await crossLevel(nodes, old, current, options);
         await verifyHeldJobs(oldClient);
-        await assertAvailable(client);
+        await features.assertAboveLevel();
         for (const check of [assertOldClientsObeyGroups, assertOldClientsObeyTenants]) {
           await check(client, oldClient, (...args) => nodes.run(old, ...args));
         }
@@ -140,23 +143,42 @@ async function upgradeCluster(
   }
 }
 
-/** Upgrades the last node while both builds are purging and jobs are falling due, and checks their outcomes. */
-async function crossLevel(nodes: Nodes, old: Build, current: Build, client: Client): Promise<void> {
-  await using cleanup = new AsyncDisposableStack();
-  const access = { client, servers: nodes.servers, httpUrl: nodes.httpUrl };
-  const purges = await Promise.all(
-    [old, current].flatMap((build) =>
-      (["group", "queue"] as const).map(async (scope) => cleanup.use(await startPurge(build, scope, access)))
-    ),
-  );
+/**
+ * Upgrades the last node, so that the level rises while tenants are at their limits, jobs are falling due, and
+ * both builds are purging and changing settings. Then checks the outcomes.
+ */
+async function crossLevel(
+  nodes: Nodes,
+  old: Build,
+  current: Build,
+  { backlog, requiresOverlap }: UpgradeOptions,
+): Promise<void> {
+  await using oldClient = await nodes.connect(old);
+  await using client = await nodes.connect(current);
+  const { httpUrl } = nodes;
+  const works = new Map<string, BackgroundWork>();
+  for (const [{ version }, starter] of [[old, oldClient], [current, client]] as const) {
+    const options = { client: starter, version, httpUrl, backlog };
+    for (const scope of ["group", "tenant", "queue"] as const) {
+      works.set(`${version}'s purge of a ${scope}`, await preparePurge(scope, options));
+    }
+    works.set(`${version}'s change of settings`, await prepareNewSettings(options));
+  }
+  const verifyTenants = await bringTenantsToLimits(oldClient, httpUrl);
+
+  const raiseLevel = await nodes.upgradeLast(current);
   await storeJobsDueSoon(client);
-  await nodes.restart(3, current);
-  await eventually(
-    "the feature level",
-    TIMEOUT_MS,
-    async () => (await nodes.run(current, "status")).includes(`requires drafty ${current.version}`),
-  );
-  await Promise.all([...purges.map((purge) => purge.finish()), verifyJobsDueSoon(client)]);
+  await Promise.all(works.values().map((work) => work.start()));
+  await raiseLevel();
+  if (requiresOverlap) {
+    await Promise.all(
+      works.entries().map(async ([name, work]) =>
+        assert(await work.isInProgress(), `${name} ended too early`)
+      ),
+    );
+  }
+  await Promise.all([...works.values().map((work) => work.finish()), verifyJobsDueSoon(client)]);
+  await verifyTenants(client);
 }
 
 /** What an operator does to the nodes. */
@@ -196,6 +218,27 @@ class Nodes {
     await this.#cluster.waitUntilFollows(id);
   }
 
+  /**
+   * Upgrades node 3, but keeps the feature level down until the returned function is called. The work that
+   * should be in progress when the level rises would not outlast a restart.
+   */
+  async upgradeLast({ program, version }: Build): Promise<() => Promise<void>> {
+    const cluster = this.#cluster;
+    const hasRisen = async () => (await cluster.waitForStatus(1)).configuration.levels?.at(-1) === version;
+    assertEquals(await cluster.node(3).terminate(), 0);
+    // A leader raises the level only when it has heard from every node, which the next one will not have.
+    cluster.node(2).pause();
+    await eventually("no leader", TIMEOUT_MS, async () => (await cluster.waitForStatus(1)).role !== "leader");
+    cluster.node(3).program = program;
+    await cluster.node(3).start();
+    await cluster.waitForLeader();
+    return async () => {
+      assert(!await hasRisen(), "the level rose too early");
+      cluster.node(2).resume();
+      await eventually("the feature level", TIMEOUT_MS, hasRisen);
+    };
+  }
+
   /** Checks that `old` does not start on a node's directory, and asks for `current`. */
   async assertRefuses(id: number, old: Build, current: Build): Promise<void> {
     const node = this.#cluster.node(id);
@@ -222,9 +265,11 @@ class Nodes {
     await node.terminate();
     await Deno.remove(`${this.#cluster.dataDirectory}/${id}`, { recursive: true });
     using client = this.#cluster.client({ servers: [this.#cluster.servers[leader - 1]!] });
-    // For a while, the leader keeps the entries that the stopped node lacks.
+    // The leader keeps megabytes of entries for the stopped node. This database has no history to keep them too.
+    await using store = createClient(this.servers[leader - 1]!, { timeoutMs: TIMEOUT_MS });
+    const fill = () => store.database("filler").put(["filler"], new Uint8Array(STORAGE.segmentBytes / 2));
     await eventually(`node ${leader} to drop the start of its log`, TIMEOUT_MS, async () => {
-      await client.put("filler", new Uint8Array(STORAGE.segmentBytes));
+      await Promise.all(Array.from({ length: 32 }, fill));
       await client.snapshot();
       return (await client.status()).firstLogIndex > 1;
     });

@@ -5,6 +5,13 @@ import { runUpgrade } from "./upgrade.ts";
 
 testOnProcesses(
   "the last release and this build share a cluster during a rolling upgrade",
-  () => runUpgrade({ stepMs: 0, opensEarlierReleases: false, log: () => {} }),
+  () =>
+    runUpgrade({
+      stepMs: 0,
+      backlog: 600,
+      requiresOverlap: false,
+      opensEarlierReleases: false,
+      log: () => {},
+    }),
   findHistoryProblem(),
 );

@@ -22,7 +22,17 @@ export class JsonWorker {
     return (await this.#post("claim", { ttl_ms: TIMEOUT_MS })).message.receipt;
   }
 
-  async settle(action: "extend" | "fail" | "postpone", receipt: string, fields: object): Promise<void> {
+  /** Claims jobs until none can start. */
+  async claimAll(): Promise<{ receipt: string; tenant: string | null }[]> {
+    const { message } = await this.#post("claim", { ttl_ms: 10 * TIMEOUT_MS });
+    return message === null ? [] : [message, ...await this.claimAll()];
+  }
+
+  async settle(
+    action: "acknowledge" | "extend" | "fail" | "postpone",
+    receipt: string,
+    fields = {},
+  ): Promise<void> {
     await this.#post(action, { receipt, ...fields });
   }
 

@@ -1,6 +1,6 @@
 /**
- * An application that uses one build's library and CLI throughout an upgrade. A quorum is always up, so every
- * call must succeed.
+ * An application that uses one build's library and CLI throughout an upgrade. No outage is as long as a
+ * timeout, so every call must succeed.
  *
  * @module
  */
@@ -16,7 +16,7 @@ const PAUSE_MS = 20;
 
 export class Workload {
   /** How many rounds each activity has completed. */
-  readonly rounds = { writes: 0, locks: 0, jobs: 0, commands: 0 };
+  readonly rounds = { writes: 0, locks: 0, jobs: 0, upkeep: 0, commands: 0 };
   /** Rejects as soon as an activity fails. */
   readonly running: Promise<unknown>;
   readonly #build: Build;
@@ -37,6 +37,7 @@ export class Workload {
       this.#repeat("writes", (n) => this.#write(n)),
       this.#repeat("locks", () => this.#incrementUnderLock()),
       this.#repeat("jobs", (n) => this.#enqueue(n)),
+      this.#repeat("upkeep", (n) => this.#maintainQueue(n)),
       this.#repeat("commands", (n) => this.#runCommands(n)),
     ]);
     const { signal } = this.#consuming;
@@ -114,7 +115,21 @@ export class Workload {
   }
 
   #enqueue(n: number): Promise<unknown> {
-    return this.#client.queue(this.#name).enqueue(n, { group: isGrouped(n) ? "ordered" : undefined });
+    return this.#client.queue(this.#name).enqueue(n, {
+      tenant: n % 4 > 1 ? `${n % 3}` : undefined,
+      group: isGrouped(n) ? "ordered" : undefined,
+    });
+  }
+
+  /** Changes settings, debounces and purges, which nodes of both versions must apply alike. */
+  async #maintainQueue(n: number): Promise<void> {
+    const tenantRateLimit = { max: 20, windowMs: 100 + n % 2 };
+    await this.#client.queue(this.#name).configure({ tenantConcurrency: 1 + n % 2, tenantRateLimit });
+    const tenant = `${n % 3}`;
+    const queue = this.#client.queue(`${this.#name}-upkeep`);
+    const deduplication = { id: "a", until: "started", replace: true } as const;
+    for (const job of ["old", "new"]) await queue.enqueue(job, { tenant, deduplication });
+    assertEquals(await queue.tenant(tenant).purge(n % 2 === 0 ? { state: "ready" } : {}), 1);
   }
 
   async #runCommands(n: number): Promise<void> {
