@@ -2,6 +2,9 @@
  * Checks one queue after every log entry: that each job starts only when its group, its tenant and the queue
  * allow it, and in its turn, and that a claim leaves no job that could start.
  *
+ * An entry has two **steps**, which are checked separately: its expiries, and its command. Together they can
+ * hide each other, as when a claim lapses and is then extended.
+ *
  * @module
  */
 import {
@@ -9,7 +12,6 @@ import {
   ATOMIC_RESULT,
   ByteReader,
   type Consume,
-  decodeTimestamp,
   DUPLICATES,
   type Entry,
   QUEUE_RESULT,
@@ -41,33 +43,60 @@ export class QueueChecker {
   /** By tenant, the versions of its last start, and of its last start by a new claim. */
   readonly #lastStarts = new Map<string, number>();
   readonly #lastTurns = new Map<string, number>();
-  /** The elapsed time at which each job's last claim lapses. */
-  readonly #claimEndsMs = new WeakMap<Job, number>();
-  #index = 0;
+  /** The version of the last entry that has been checked, and of the one that is being checked. */
+  #checkedVersion = 0;
+  #version = 0;
+  /** A violation in an entry's expiries. Thrown there, it would look like a crash of the state machine. */
+  #error: unknown;
 
   /** How often the rarer cases have happened, to show that a run has exercised them. */
   get counts() {
     return { ...this.#counts, ...this.#jobs.counts };
   }
 
+  /** Lets the checker see a store between an entry's expiries and its command. */
+  attach(store: Store): void {
+    const apply = store.machine.apply.bind(store.machine);
+    store.machine.apply = (command, context) => {
+      const version = store.versionAt(context.index);
+      try {
+        if (version > this.#checkedVersion) this.#checkStep(version, store);
+      } catch (error) {
+        this.#error ??= error;
+      }
+      return apply(command, context);
+    };
+  }
+
   /** Called whenever a node has applied an entry. Only the first node to do so is checked. */
   onApplied(entry: Entry, result: WriteResult | undefined, store: Store): void {
-    if (entry.index <= this.#index) return;
-    this.#index = entry.index;
-    this.#limits.elapsedMs += (entry.headers && decodeTimestamp(entry.headers))?.passedMs ?? 0;
+    if (entry.index <= this.#checkedVersion) return;
+    this.#checkedVersion = entry.index;
+    const error = this.#error;
+    this.#error = undefined;
+    if (error !== undefined) throw error;
+    const isExecuted = result?.kind === "done" && result.index === entry.index;
+    this.#checkStep(
+      entry.index,
+      store,
+      isExecuted ? [new LoggedCommand(entry).command, result.result] : undefined,
+    );
+  }
+
+  #checkStep(version: number, store: Store, executed?: [command: Uint8Array, result: Uint8Array]): void {
+    this.#version = version;
+    this.#limits.elapsedMs = store.time.elapsedMs;
     const jobs = this.#jobs;
-    jobs.observe(entry.index, store);
+    jobs.observe(version, store);
     // Latest first, so that a job that has overtaken another is reported as such.
     const started = jobs.all.filter(({ before, now }) => now.claim !== 0 && now.claim !== before.claim)
       .reverse();
     for (const job of started) this.#checkStart(job);
-    if (result?.kind === "done" && result.index === entry.index) {
-      this.#onCommand(new LoggedCommand(entry).command, result.result, started, store);
-    }
+    if (executed) this.#onCommand(...executed, started, store);
     jobs.verify();
     for (const { tenant, now } of started) {
-      this.#lastStarts.set(tenant, entry.index);
-      if (now.claim === entry.index) this.#lastTurns.set(tenant, entry.index);
+      this.#lastStarts.set(tenant, version);
+      if (now.claim === version) this.#lastTurns.set(tenant, version);
     }
   }
 
@@ -131,7 +160,7 @@ export class QueueChecker {
       place < job.place && (groupConcurrency === 1 || (now.state === "ready" && !waitsAsSuspect))
     );
     // A late extension of a lapsed claim continues a job that has started in its turn.
-    if (ahead !== undefined && job.now.claim === this.#index) {
+    if (ahead !== undefined && job.now.claim === this.#version) {
       fail("queue-order", `before the ${ahead.now.state} job ${formatId(ahead.id)} of its group`);
     }
     if (countClaimed(group) > groupConcurrency) {
@@ -141,15 +170,12 @@ export class QueueChecker {
 
   #onConsume(command: Consume, result: QueueResult, started: readonly Job[]): void {
     const jobs = this.#jobs;
-    // A claim from before a job was changed cannot complete it.
-    jobs.allowDeletion((job) =>
-      command.updates.some(({ action, id, claim }) =>
-        action === "acknowledge" && formatId(id) === formatId(job.id) && claim > job.changedAt
-      )
-    );
-    const claimed = started.filter(({ now }) => now.claim === this.#index);
+    for (const [at, update] of command.updates.entries()) {
+      jobs.update(update, result.lost.includes(at), command.ttlMs);
+    }
+    const claimed = started.filter(({ now }) => now.claim === this.#version);
     if (result.count !== claimed.length) jobs.fail("queue-contents", "started a job that had been deleted");
-    this.#trackClaims(command, started);
+    for (const job of claimed) job.claimEndMs = this.#limits.elapsedMs + command.ttlMs;
     const ready = jobs.all.filter(({ now }) => now.state === "ready");
     const isReportable = (job: Job) =>
       job.waitsAsSuspect && this.#allows("") !== "no" &&
@@ -173,26 +199,6 @@ export class QueueChecker {
     const left = (command.acceptsSuspect ? suspect : undefined) ??
       (result.count < command.limit && !isTold ? ordinary[0] : undefined);
     if (left !== undefined) jobs.fail("queue-order", `left job ${formatId(left.id)}, which could start`);
-  }
-
-  /**
-   * A late extension counts as a start. If its claim lapsed in the same entry, the job's state does not show
-   * that.
-   */
-  #trackClaims({ updates, ttlMs }: Consume, started: readonly Job[]): void {
-    const { elapsedMs } = this.#limits;
-    for (const job of this.#jobs.all) {
-      const isExtended = updates.some(({ action, id, claim }) =>
-        action === "extend" && claim === job.now.claim && formatId(id) === formatId(job.id)
-      );
-      if (!started.includes(job)) {
-        if (!isExtended) continue;
-        if (this.#claimEndsMs.get(job)! <= elapsedMs) {
-          for (const tenant of new Set(["", job.tenant])) this.#limits.addPossibleStart(tenant);
-        }
-      }
-      this.#claimEndsMs.set(job, elapsedMs + ttlMs);
-    }
   }
 
   /** Checks that the jobs that a claim has taken come before one that it has left, which could start. */

@@ -10,12 +10,14 @@
 import {
   ByteReader,
   ByteWriter,
+  type ClaimUpdate,
   compareBytes,
   computePayloadChecksum,
   decodeQueueMessage,
   DELIVERIES,
   type Duplicate,
   KEY_VALUE_PAIR,
+  LEVEL,
   MAX_PRIORITY,
   type MessageId,
   type Mutation,
@@ -44,7 +46,6 @@ interface Stored {
   /** The Unix time at which its delay ends, or Infinity if it is not delayed. */
   readonly dueMs: number;
   readonly attempts: number;
-  readonly lapseCount: number;
   readonly isSuspect: boolean;
   readonly payload: Uint8Array;
 }
@@ -58,19 +59,28 @@ export interface Job {
   readonly until: "started" | "finished";
   /** Empty once the job has freed it. */
   deduplicationId: string;
+  /** Whether an enqueue with `replace` has added or changed it, from `LEVEL.debouncedRetries`. */
+  isDebounced: boolean;
+  /** Whether it has been claimed since it was added or replaced. */
+  hasStarted: boolean;
+  /** Whether its successor was enqueued while it was claimed. */
+  isSuperseded: boolean;
   payload: Uint8Array;
-  /** The versions at which it last got a new payload, and a delay. */
-  changedAt: number;
+  /** The claims that may acknowledge it: the one that holds it, and those that have lapsed. */
+  claims: readonly number[];
+  /** The elapsed time at which its last claim lapses. */
+  claimEndMs: number;
+  /** The version at which it last got a delay. */
   delayedAt: number;
   /** Its place in its group. Infinity until it is due. */
   place: number;
   /** Whether the store has made it ready since it got that place. */
   hasJoined: boolean;
-  /** Whether it may have become ready as a suspect. It then waits as one, even if a lapse is withdrawn. */
+  /** Whether it has become ready as a suspect. It then waits as one, even if a lapse is withdrawn. */
   waitsAsSuspect: boolean;
   /** Whether a purge that may have released it has not reached it yet. */
   mayStartLate: boolean;
-  /** After the previous entry, and after this one. */
+  /** Before and after the current step. */
   before: Stored;
   now: Stored;
 }
@@ -78,43 +88,45 @@ export interface Job {
 export class JobsModel {
   /** In the order of their ids. */
   all: Job[] = [];
-  /** The jobs that the store had after the previous entry, and has no longer. */
+  /** The jobs that the store had before this step, and has no longer. */
   gone: Job[] = [];
-  readonly counts = { duplicates: 0, changes: 0, putBehindDue: 0, purged: 0, slicedPurges: 0 };
+  readonly counts = { duplicates: 0, changes: 0, superseded: 0, putBehindDue: 0, purged: 0, slicedPurges: 0 };
   #version = 0;
   #timeMs = 0;
+  #elapsedMs = 0;
+  #featureLevel = 0;
   #lastPlace = 0;
 
-  /** Starts an entry: gives the jobs that are due their places, and reads each job's new state. */
+  /** Starts a step: gives the jobs that are due their places, and reads each job's new state. */
   observe(version: number, store: Store): void {
     this.#version = version;
     this.#timeMs = store.time.timeMs;
+    this.#elapsedMs = store.time.elapsedMs;
+    this.#featureLevel = store.configuration?.levels?.length ?? 0;
     const due = this.all.filter(({ now }) => now.dueMs <= this.#timeMs);
     due.sort((a, b) => a.now.dueMs - b.now.dueMs || a.delayedAt - b.delayedAt);
     for (const job of due) this.#givePlace(job);
     this.gone = [];
     this.all = this.all.filter((job) => {
       const found = findMessage(store, job.id);
+      job.before = job.now;
       if (found === undefined) return void this.gone.push(job);
-      [job.before, job.now] = [job.now, found];
-      // A claim can lapse or a delay end, and an earlier lapse be withdrawn, in one entry.
-      const mayHaveLapsed = job.before.claim > 0 && found.attempts > job.before.attempts;
-      const mayBeSuspect = found.isSuspect || (job.before.state === "delayed" && job.before.isSuspect) ||
-        (mayHaveLapsed && job.before.lapseCount + 1 >= SUSPECT_LAPSES);
-      job.waitsAsSuspect = found.state === "ready" && (job.waitsAsSuspect || mayBeSuspect);
+      job.now = found;
+      job.waitsAsSuspect = found.state === "ready" && (job.waitsAsSuspect || found.isSuspect);
       job.mayStartLate &&= found.state === "ready";
-      if (found.state === "failed" || (found.claim > 0 && job.until === "started")) job.deduplicationId = "";
       return true;
     });
   }
 
-  /** Ends an entry, once its command has accounted for the jobs that it may delete. */
+  /** Ends a step, once its command has accounted for the jobs that it may delete. */
   verify(): void {
+    this.allowDeletion((job) => job.isSuperseded && job.claimEndMs <= this.#elapsedMs);
     if (this.gone[0]) this.fail("queue-contents", `lost job ${formatId(this.gone[0].id)}`);
     for (const job of this.all) {
       if (compareBytes(job.payload, job.now.payload) !== 0) {
         this.fail("queue-contents", `left job ${formatId(job.id)} with the wrong message`);
       }
+      this.#followClaim(job);
       if (job.hasJoined || job.now.state === "delayed") continue;
       this.#givePlace(job);
       job.hasJoined = true;
@@ -123,6 +135,37 @@ export class JobsModel {
       );
       if (due) this.fail("queue-order", `put job ${formatId(job.id)} ahead of the due ${formatId(due.id)}`);
     }
+  }
+
+  #followClaim(job: Job): void {
+    const { before, now } = job;
+    if (job.isSuperseded && now.claim !== before.claim) {
+      this.fail(
+        "queue-deduplication",
+        `kept job ${formatId(job.id)} for another attempt after its successor`,
+      );
+    }
+    if (now.claim > 0) {
+      job.hasStarted = true;
+      if (!job.claims.includes(now.claim)) job.claims = [...job.claims, now.claim];
+    }
+    const freesId = now.claim > 0 && job.until === "started" && !job.isDebounced;
+    if (freesId || now.state === "failed") job.deduplicationId = "";
+  }
+
+  /** Finds a job that existed before this step. */
+  find(id: MessageId): Job | undefined {
+    const hasId = (job: Job) => job.id.version === id.version && job.id.position === id.position;
+    return this.all.find(hasId) ?? this.gone.find(hasId);
+  }
+
+  /** Follows a worker's update. `isLost` is the store's answer. */
+  update({ action, id, claim }: ClaimUpdate, isLost: boolean, ttlMs: number): void {
+    const job = this.find(id);
+    if (!job?.claims.includes(claim) || (isLost && !action.startsWith("release"))) return;
+    if (action === "extend") return void (job.claimEndMs = this.#elapsedMs + ttlMs);
+    job.claims = job.claims.filter((each) => each !== claim);
+    if (!isLost && (action === "acknowledge" || job.isSuperseded)) this.allowDeletion((each) => each === job);
   }
 
   fail(invariant: InvariantName, problem: string): never {
@@ -134,7 +177,7 @@ export class JobsModel {
     return group === "" ? [] : this.all.filter((job) => job.group === group && job.tenant === tenant);
   }
 
-  /** Accounts for the jobs that this entry's command was allowed to delete. */
+  /** Accounts for the jobs that this step's command was allowed to delete. */
   allowDeletion(isAllowed: (job: Job) => boolean): void {
     this.gone = this.gone.filter((job) => !isAllowed(job));
   }
@@ -150,10 +193,9 @@ export class JobsModel {
     if (count !== this.gone.length) {
       this.fail("queue-contents", `purged ${this.gone.length} jobs, but reported ${count}`);
     }
-    // A job's delay or claim can have ended at the start of this entry.
-    const successors = { delayed: ["ready"], claimed: ["ready", "failed"], ready: [], failed: [] } as const;
+    // A purge of the ready jobs first makes those ready that are due.
     this.allowDeletion((job) =>
-      isInScope(job) && [job.now.state, ...successors[job.now.state]].some(isCovered)
+      isInScope(job) && (isCovered(job.now.state) || (job.now.state === "delayed" && isCovered("ready")))
     );
     for (const job of this.all) job.mayStartLate = remaining > 0 && (job.mayStartLate || isInScope(job));
     this.counts.purged += count;
@@ -175,15 +217,23 @@ export class JobsModel {
         target
           ? formatId(job.id) === formatId(target)
           : deduplicationId !== "" && job.deduplicationId === deduplicationId && job.tenant === tenant;
-      const original = plan.find(({ job, kind }) => kind === "add" && isOriginal(job))?.job ??
-        this.all.find(isOriginal);
-      const common = { position, payload: payload.slice(), delayMs: ttlMs };
+      const holder = plan.find(({ job, kind }) => kind === "add" && isOriginal(job))?.job ??
+        this.all.find(isOriginal) ?? this.gone.find(isOriginal);
+      // A debounced job that has started keeps its id only against the enqueues that would replace it.
+      const yields = holder?.hasStarted && holder.until === "started" && !replacement &&
+        !plan.some(({ job, kind }) => job === holder && kind === "replace");
+      const common = {
+        position,
+        payload: payload.slice(),
+        delayMs: ttlMs,
+        replaces: !!replacement && !target,
+      };
       // All payloads of the workload have one encoding.
-      const isChanged = original && replacement?.checksum !== undefined &&
-        replacement.checksum !== computePayloadChecksum({ value: original.payload, encoding });
-      if (original && !(replacement && original.now.claim > 0) && !isChanged) {
+      const isChanged = holder && replacement?.checksum !== undefined &&
+        replacement.checksum !== computePayloadChecksum({ value: holder.payload, encoding });
+      if (holder && !yields && !(replacement && holder.before.claim > 0) && !isChanged) {
         const kind = target ? "update" : replacement ? "replace" : "duplicate";
-        plan.push({ ...common, kind, job: original });
+        plan.push({ ...common, kind, job: holder });
       } else if (target === undefined) {
         const job: Job = {
           ...NEW_JOB,
@@ -194,7 +244,7 @@ export class JobsModel {
           until: controls?.until ?? "finished",
           deduplicationId,
         };
-        plan.push({ ...common, kind: "add", job, ...original && { oldHolder: original } });
+        plan.push({ ...common, kind: "add", job, ...holder && { oldHolder: holder } });
       }
     }
     return plan;
@@ -210,11 +260,14 @@ export class JobsModel {
       this.fail("queue-deduplication", `found the duplicates [${actual}]; expected [${expected}]`);
     }
     const lastDelaysMs = new Map<Job, number>();
-    for (const { kind, job, payload, delayMs, oldHolder } of plan) {
+    for (const { kind, job, payload, delayMs, replaces, oldHolder } of plan) {
       if (kind !== "add") this.counts[kind === "duplicate" ? "duplicates" : "changes"]++;
       if (kind === "duplicate") continue;
-      Object.assign(job, { payload, changedAt: this.#version });
-      if (oldHolder) oldHolder.deduplicationId = "";
+      Object.assign(job, { payload, claims: [] });
+      const debounces = replaces && this.#featureLevel >= LEVEL.debouncedRetries;
+      if (debounces) Object.assign(job, { isDebounced: true, hasStarted: false });
+      if (oldHolder) Object.assign(oldHolder, { deduplicationId: "", isSuperseded: debounces });
+      if (oldHolder && debounces) this.counts.superseded++;
       if (kind === "add") {
         job.before = job.now = findMessage(store, job.id) ??
           this.fail("queue-contents", `did not add job ${formatId(job.id)}`);
@@ -229,7 +282,7 @@ export class JobsModel {
   }
 
   /** @param delayMs undefined if the job has only got a new payload */
-  #checkState({ id, before, now }: Job, delayMs: number | undefined): void {
+  #checkState({ id, before, now, isDebounced }: Job, delayMs: number | undefined): void {
     const isDue = now.state === "ready" || now.dueMs <= this.#timeMs;
     if (delayMs === 0 && isDue && now.state === "delayed") this.counts.putBehindDue++;
     const hasMoved = now.state !== before.state || now.dueMs !== before.dueMs;
@@ -238,8 +291,8 @@ export class JobsModel {
       : delayMs === 0
       ? isDue
       : now.state === "delayed" && now.dueMs >= this.#timeMs + delayMs;
-    // A claim that has lapsed at the start of this entry has changed the state and the attempts.
-    if ((isRightState && now.attempts === before.attempts) || before.claim > 0) return;
+    const attempts = isDebounced && delayMs !== undefined ? 0 : before.attempts;
+    if (isRightState && now.attempts === attempts) return;
     this.fail("queue-contents", `left job ${formatId(id)} with the wrong state, due time or attempts`);
   }
 
@@ -255,7 +308,9 @@ export interface Enqueue {
   readonly position: number;
   readonly payload: Uint8Array;
   readonly delayMs: number;
-  /** The claimed job from which a new one takes its deduplication id. */
+  /** Whether it has the option `replace`. */
+  readonly replaces: boolean;
+  /** The job that has started, and from which a new one takes its deduplication id. */
   readonly oldHolder?: Job;
 }
 
@@ -264,13 +319,16 @@ const UNSTORED: Stored = {
   claim: 0,
   dueMs: Infinity,
   attempts: 0,
-  lapseCount: 0,
   isSuspect: false,
   payload: new Uint8Array(),
 };
 const NEW_JOB = {
   payload: UNSTORED.payload,
-  changedAt: 0,
+  isDebounced: false,
+  hasStarted: false,
+  isSuperseded: false,
+  claims: [],
+  claimEndMs: 0,
   delayedAt: 0,
   place: Infinity,
   hasJoined: false,
@@ -301,7 +359,6 @@ export function findMessage(store: Store, id: MessageId): Stored | undefined {
     claim: section === "claimed" ? order : 0,
     dueMs: section === "delayed" ? order : Infinity,
     attempts,
-    lapseCount: lapsedClaims.length,
     isSuspect: lapsedClaims.length >= SUSPECT_LAPSES,
     payload: QUEUE_MESSAGE.read(reader).value,
   };

@@ -15,8 +15,6 @@ class Scope {
   readonly startsMs: number[] = [];
   /** How many of `startsMs` are from before the rate limit got its window, and so need not count. */
   oldStartCount = 0;
-  /** Starts that the store may have counted, but that leave no trace. */
-  readonly possibleStartsMs: number[] = [];
 }
 
 export class LimitsModel {
@@ -59,21 +57,16 @@ export class LimitsModel {
     }
   }
 
-  addPossibleStart(tenant: string): void {
-    this.#open(tenant).possibleStartsMs.push(this.elapsedMs);
-  }
-
   /**
    * Whether the queue or a tenant lets one more job start: "maybe" if that depends on starts that the store
    * is free to count or to forget.
    */
   allows(tenant: string, claimedCount: number): "yes" | "maybe" | "no" {
     const { concurrency, max, windowMs } = this.#findLimits(tenant);
-    const { startsMs, oldStartCount, possibleStartsMs, pausedUntilMs } = this.#open(tenant);
+    const { startsMs, oldStartCount, pausedUntilMs } = this.#open(tenant);
     if (pausedUntilMs > this.elapsedMs || claimedCount >= concurrency) return "no";
     if (this.#countRecent(startsMs.slice(oldStartCount), windowMs) >= max) return "no";
-    const count = (timesMs: readonly number[]) => this.#countRecent(timesMs, windowMs * WINDOW_MARGIN);
-    return count(startsMs) + count(possibleStartsMs) < max ? "yes" : "maybe";
+    return this.#countRecent(startsMs, windowMs * WINDOW_MARGIN) < max ? "yes" : "maybe";
   }
 
   #countRecent(startsMs: readonly number[], windowMs: number): number {

@@ -6,6 +6,7 @@
 import { NO_METADATA } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import {
+  type AppliedWrite,
   type LoggedCommand,
   Sessions,
   type SessionWrite,

@@ -25,6 +25,8 @@ const SCRIPTS: readonly Message["script"][] = [[], [], [], ["throw"], ["postpone
   "needRepair",
 ]];
 const TIMEOUT_MS = 400;
+/** A real stack is stored with the message, so a seed's run would depend on the checkout's path. */
+const EXPECTED_ERROR = Object.assign(new Error("expected"), { stack: "" });
 
 interface Message {
   readonly tenant: string | undefined;
@@ -72,9 +74,9 @@ class ControlsRun {
     this.#workers.push(worker);
     // An overrun either outlasts a claim's TTL, or ends within the second that it gets after a shutdown.
     const [shutdownTimeoutMs, overrunMs] = this.#random.pick([[7_000, 1.5 * TTL_MS], [0, 900]] as const);
-    worker.client.queue<number>(CHECKED_QUEUE).listen(async (payload, { tenant, group, signal }) => {
-      if (payload === this.#awaitedSignal) this.#awaitedSignal = undefined;
-      if (payload < 0) return;
+    worker.client.queue<number>(CHECKED_QUEUE).listen(async (payload, { tenant, group, signal, attempt }) => {
+      if (payload === FILLER) return;
+      if (payload < 0) return await this.#handleSignal(worker, payload, attempt);
       const number = Math.floor(payload);
       const message = this.#messages[number] as Message;
       const isInGroup = (each: Message) => each.tenant === tenant && each.group === group;
@@ -101,8 +103,7 @@ class ControlsRun {
       this.#running.delete(message);
       if (signal.aborted) return void (this.abortedCount += Number(group !== undefined));
       if (step === "postpone") throw new RetryLaterError({ delayMs: 300 });
-      // A real stack is stored with the message, so a seed's run would depend on the checkout's path.
-      if (step === "throw") throw Object.assign(new Error("expected"), { stack: "" });
+      if (step === "throw") throw EXPECTED_ERROR;
       message.hasSucceeded = true;
     }, {
       concurrency: this.#random.pick([1, 5]),
@@ -113,6 +114,13 @@ class ControlsRun {
       onError() {},
     })
       .catch((error) => this.problems.push(`listen() rejected: ${error}`));
+  }
+
+  /** A debounced message fails once, so that its successor finds it running or waiting for its retry. */
+  async #handleSignal({ platform }: Application, payload: number, attempt: number): Promise<void> {
+    await pause(platform, 300);
+    if (attempt === 1) throw EXPECTED_ERROR;
+    if (payload === this.#awaitedSignal) this.#awaitedSignal = undefined;
   }
 
   disturbWorker(): void {
@@ -179,9 +187,11 @@ class ControlsRun {
 
   async #debounce(queue: Queue<number>, number: number): Promise<void> {
     await queue.enqueue(this.#awaitedSignal = -1 - number, {
-      group: "signals",
+      group: this.#random.pick(["signals", ""]) || undefined,
+      priority: 5,
+      backoffScheduleMs: [1_000],
       deduplication: { id: "signal", until: "started", replace: true },
-      delayMs: this.#random.pick([0, 1_000]),
+      delayMs: this.#random.pick([0, 0, 1_000]),
     });
   }
 
