@@ -98,63 +98,43 @@ export type Setting =
     | { readonly unit: "rate"; readonly windowField: StoredName; readonly maxWindowMs: number }
   );
 
-const COUNT = { unit: "jobs", max: 1_000_000_000 } as const;
-const RATE = { unit: "rate", max: COUNT.max, maxWindowMs: MAX_QUEUE_DELAY_MS } as const;
+const MAX_COUNT = 1_000_000_000;
+
+function count(field: StoredName, description: string): Setting {
+  return { unit: "jobs", max: MAX_COUNT, field, description };
+}
+
+function rate(field: StoredName, windowField: StoredName, description: string): Setting {
+  return { unit: "rate", max: MAX_COUNT, maxWindowMs: MAX_QUEUE_DELAY_MS, field, windowField, description };
+}
+
+/** Marks a setting as a limit that is off by default. */
+function optional(setting: Setting): Setting {
+  return { ...setting, description: `${setting.description} (default: no limit)`, whenNull: "no limit" };
+}
 
 /** Changes are encoded in this order. Keep it, because an idempotent retry must have the same bytes. */
 export const QUEUE_SETTINGS: Readonly<Record<keyof QueueConfiguration, Setting>> = {
-  concurrency: {
-    ...COUNT,
-    description: "the most jobs that run at a time (default: no limit)",
-    field: "concurrency",
-    whenNull: "no limit",
-  },
-  groupConcurrency: {
-    ...COUNT,
-    description: "the concurrency of each group (default: 1)",
-    field: "groupConcurrency",
-  },
+  concurrency: optional(count("concurrency", "the most jobs that run at a time")),
+  groupConcurrency: count("groupConcurrency", "the concurrency of each group (default: 1)"),
   failedRetentionMs: {
     unit: "ms",
     max: 3_155_760_000_000, // 100 years
-    description: "delete jobs that failed this long ago (default: never, or 14 days for Deno KV)",
     field: "failedRetentionMs",
+    description: "delete jobs that failed this long ago (default: never, or 14 days for Deno KV)",
     whenNull: "until retried or deleted",
   },
-  rateLimit: {
-    ...RATE,
-    description: "the most jobs that start in any period (default: no limit)",
-    field: "rateMax",
-    windowField: "rateWindowMs",
-    whenNull: "no limit",
-  },
-  tenantConcurrency: {
-    ...COUNT,
-    description: "the concurrency of each tenant without its own",
-    field: "tenantConcurrency",
-  },
-  tenantRateLimit: {
-    ...RATE,
-    description: "the rate limit of each tenant without its own",
-    field: "tenantRateMax",
-    windowField: "tenantRateWindowMs",
-  },
-  tenantMaxJobs: {
-    ...COUNT,
-    description: "the most jobs of each tenant without its own limit",
-    field: "tenantMaxJobs",
-  },
+  rateLimit: optional(rate("rateMax", "rateWindowMs", "the most jobs that start in any period")),
+  tenantConcurrency: count("tenantConcurrency", "each tenant's default concurrency"),
+  tenantRateLimit: rate("tenantRateMax", "tenantRateWindowMs", "each tenant's default rate limit"),
+  tenantMaxJobs: count("tenantMaxJobs", "each tenant's default for the most jobs that it has"),
 };
 
-/** Returns a tenant's own setting, which overrides the one that its queue has for each tenant. */
-function override(setting: Setting, description: string): Setting {
-  return { ...setting, description, whenNull: "no limit" };
-}
-
+/** A tenant stores its own settings in the fields in which its queue stores their defaults. */
 export const TENANT_SETTINGS: Readonly<Record<keyof TenantConfiguration, Setting>> = {
-  concurrency: override(QUEUE_SETTINGS.tenantConcurrency, "the most jobs of the tenant that run at a time"),
-  rateLimit: override(QUEUE_SETTINGS.tenantRateLimit, "the most jobs of the tenant that start in any period"),
-  maxJobs: override(QUEUE_SETTINGS.tenantMaxJobs, "the most jobs that the tenant has, in all states"),
+  concurrency: optional(count("tenantConcurrency", "the most jobs of the tenant that run at a time")),
+  rateLimit: optional(rate("tenantRateMax", "tenantRateWindowMs", "the most starts in any period")),
+  maxJobs: optional(count("tenantMaxJobs", "the most jobs that the tenant has, in all states")),
 };
 
 /** @throws RequestError if a setting is unknown or invalid */
@@ -171,11 +151,9 @@ function encodeChanges(
   configuration: Readonly<Record<string, SettingValue | undefined>>,
   settings: Readonly<Record<string, Setting>>,
 ): SettingChange[] {
+  const names = Object.fromEntries(Object.keys(settings).map((name) => [name, "any"] as const));
   // An absent argument is an error, like any other that is not an object.
-  validateOptions(
-    configuration ?? null,
-    Object.fromEntries(Object.keys(settings).map((name) => [name, "any"])),
-  );
+  validateOptions(configuration ?? null, names);
   return Object.entries(settings).flatMap(([name, setting]) => {
     const value = configuration[name];
     if (value === undefined) return [];
@@ -203,13 +181,9 @@ export function decodeTenantSettings(limits: TenantLimits, isPaused: boolean): T
 }
 
 function decodeValues(stored: Partial<Settings>, settings: Readonly<Record<string, Setting>>): object {
-  return Object.fromEntries(
-    Object.entries(settings).map(([name, setting]) => {
-      const value = stored[setting.field] || null;
-      return [
-        name,
-        value && setting.unit === "rate" ? { max: value, windowMs: stored[setting.windowField] } : value,
-      ];
-    }),
-  );
+  const decode = (setting: Setting) => {
+    const value = stored[setting.field] || null;
+    return value && setting.unit === "rate" ? { max: value, windowMs: stored[setting.windowField] } : value;
+  };
+  return Object.fromEntries(Object.entries(settings).map(([name, setting]) => [name, decode(setting)]));
 }

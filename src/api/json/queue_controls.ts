@@ -177,12 +177,12 @@ function parseSettings({ tenant, ...json }: JsonObject) {
   if (misplaced !== undefined) {
     throw new UsageError(`a ${owner} has no ${misplaced}; its settings are ${valid.join(", ")}`);
   }
-  return encode(Object.fromEntries(
-    Object.entries(settings).map(([name, setting]) => [name, parseSetting(json, snakeCase(name), setting)]),
-  ));
+  const values = Object.entries(settings).map(([name, each]) => [name, parseSetting(json, name, each)]);
+  return encode(Object.fromEntries(values));
 }
 
-function parseSetting(body: JsonObject, name: string, setting: Setting): SettingValue | undefined {
+function parseSetting(body: JsonObject, key: string, setting: Setting): SettingValue | undefined {
+  const name = snakeCase(key);
   const json = body[name];
   if (json === undefined || json === null) return json;
   if (setting.unit !== "rate") return requireInteger(name, json, setting.max);

@@ -7,7 +7,6 @@
  */
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import { SlowConsumerError } from "../../calls/mod.ts";
-import type { BufferedStream, PausableSource } from "./read_ahead_budget.ts";
 
 export type Page = ClientResponseOf<"QueryResponse" | "SubscribeResponse">;
 
@@ -47,7 +46,7 @@ function mergePages(last: EventPage, page: EventPage): EventPage | undefined {
   return { ...page, events: last.events.concat(page.events) };
 }
 
-export class PageQueue implements BufferedStream {
+export class PageQueue {
   readonly #maxPages: number;
   readonly maxBytes: number;
   /** The size of the query results that have not been taken. */
@@ -66,7 +65,7 @@ export class PageQueue implements BufferedStream {
   /** Called with the first page. */
   onFirstPage: ((page: Page) => void) | undefined;
   /** The connection that feeds this queue. */
-  source: PausableSource | undefined;
+  source: { setPaused(isPaused: boolean): void; reportProgress(): void } | undefined;
   /** Called when `bufferedBytes` has changed. */
   onResize: (() => void) | undefined;
 

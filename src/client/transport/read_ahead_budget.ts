@@ -3,24 +3,10 @@
  *
  * @module
  */
+import type { PageQueue } from "./page_queue.ts";
 
 /** The unconsumed bytes, of all of a client's lists together, at which they stop reading. */
 export const READ_AHEAD_BYTES = 128 * 1024 * 1024;
-
-/** The connection of a streamed response. */
-export interface PausableSource {
-  setPaused(isPaused: boolean): void;
-  reportProgress(): void;
-}
-
-/** A streamed response that accepts backpressure. */
-export interface BufferedStream {
-  /** The bytes that have arrived and are not consumed yet. */
-  readonly bufferedBytes: number;
-  /** The most that this stream may buffer, even if it is alone. */
-  readonly maxBytes: number;
-  readonly source: PausableSource | undefined;
-}
 
 /**
  * Pauses the streams that share a budget. A loop that was abandoned without `return()` never frees its part,
@@ -29,10 +15,10 @@ export interface BufferedStream {
  */
 export class ReadAheadBudget {
   /** Weak, so that the budget neither retains an abandoned stream nor counts one that was collected. */
-  readonly #streams = new Set<WeakRef<BufferedStream>>();
+  readonly #streams = new Set<WeakRef<PageQueue>>();
 
   /** Counts `stream` until the returned function is called. */
-  add(stream: BufferedStream): () => void {
+  add(stream: PageQueue): () => void {
     const reference = new WeakRef(stream);
     this.#streams.add(reference);
     return () => {
@@ -42,7 +28,7 @@ export class ReadAheadBudget {
 
   /** Pauses or resumes every stream. Call it whenever one's `bufferedBytes` changes. */
   update(): void {
-    const streams: BufferedStream[] = [];
+    const streams: PageQueue[] = [];
     for (const reference of this.#streams) {
       const stream = reference.deref();
       if (stream === undefined) this.#streams.delete(reference);

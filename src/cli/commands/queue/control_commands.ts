@@ -81,9 +81,7 @@ const configure = defineClientCommand({
   summary: "change the limits of a queue or a tenant, or how long failed jobs are kept",
   parameters: ["QUEUE"],
   options: {
-    ...Object.fromEntries(
-      Object.entries(SETTINGS).map(([name, each]) => [withoutUnit(name), toOption(each)]),
-    ),
+    ...Object.fromEntries(Object.entries(SETTINGS).map(([key, each]) => [withoutUnit(key), toOption(each)])),
     tenant: option("NAME", "change this tenant's own --concurrency, --rate-limit or --max-jobs"),
     db,
   },
