@@ -92,8 +92,10 @@ function startCommand(cwd: string, [program = "", ...args]: string[], env: Recor
   }).spawn();
   const lines: string[] = [];
   let closed = false;
+  const disposed = new AbortController();
+  const output = child.stdout.pipeThrough(new TransformStream(), { signal: disposed.signal });
   const reading = (async () => {
-    for await (const line of readLines(child.stdout)) lines.push(line);
+    for await (const line of readLines(output)) lines.push(line);
     closed = true;
   })();
   return {
@@ -106,7 +108,8 @@ function startCommand(cwd: string, [program = "", ...args]: string[], env: Recor
       killAll([-child.pid], "SIGKILL");
       // A script prints the pid of each process that it may leave in another session.
       killAll(lines.map(Number).filter((pid) => pid > 1), "SIGKILL");
-      await Promise.all([child.status, reading]);
+      disposed.abort(); // after a failure, a process that has escaped may still have the pipe
+      await Promise.allSettled([child.status, reading]);
     },
   };
 }
