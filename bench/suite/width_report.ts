@@ -54,7 +54,8 @@ export function summarizeWidth(part: PartResult): string {
   const slowCount = compared.filter((row) => computeRatio(row, FASTEST) > 2).length;
   return `The geometric mean of the ratios to etcd is ${describe(false)}. ` +
     `At a tenth of the size it is ${describe(true)}. ` +
-    `Of ${compared.length} cells with a bulk operation or a †, ${slowCount} take more than twice the time of ` +
-    "drafty's fastest interface. " +
-    "† etcd lacks the operation, so the ratio is to that interface or, for a revert or an import, to the load.";
+    "A † marks an operation that etcd lacks. Its ratio is to drafty's fastest interface or, for a revert or " +
+    "an import, to the load. " +
+    `In the rows with a † or a bulk operation, ${slowCount} of ${compared.length} cells take more than twice ` +
+    "as long as drafty's fastest interface.";
 }

@@ -90,7 +90,7 @@ function toInstallationScript(section: string): string[] {
     ...[1, 2, 3].map((node) => `${drafty} --node ${node} >node${node}.log 2>&1 &`),
     WAIT_UNTIL_HEALTHY.replace("./drafty", drafty),
     `${drafty} client putrnd`,
-    '[ "$(node app.mjs)" = v2 ]',
+    '[ "$(node app.mjs)" = paid ]',
   ];
 }
 

@@ -1,4 +1,4 @@
-/** Runs the README's section "Install from git". The installation with npm needs its registry. */
+/** Installs from git as the README and the client guide say. The installation with npm needs its registry. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync, existsSync } from "node:fs";
 import { dirname } from "node:path";
@@ -17,7 +17,8 @@ startTestCluster().then((cluster) => cluster.close());`;
 function readReadme() {
   const text = Deno.readTextFileSync(`${ROOT}README.md`);
   const section = text.split(/^## /m).find((part) => part.startsWith("Install from git"))!;
-  const [npm = "", deno = ""] = [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, lines]) => lines!.trim());
+  const [npm = "", deno = ""] = [section, Deno.readTextFileSync(`${ROOT}docs/guides/client.md`)]
+    .map((each) => /```sh\n(.*?)```/s.exec(each)![1]!.trim());
   return { npm: npm.split("\n"), deno, app: /```js\n(.*?)```/s.exec(text)![1]! };
 }
 
@@ -96,10 +97,13 @@ testOnProcesses(
     const { address } = cleanup.use(startNode(project, `${project}/node_modules/.bin/drafty`));
     assertMatch(await run(project, start.replace("--node 1", "client putrnd --timeout 1m")), /^put /);
     Deno.writeTextFileSync(`${project}/app.mjs`, app.replace("9001", `${address.clientPort}`));
-    assertEquals(await run(project, "node app.mjs"), "v2\n");
+    assertEquals(await run(project, "node app.mjs"), "paid\n");
     // The last line does not compile if the client's type is `any`.
     const typed = `${app}\nconst isTyped: 0 extends 1 & typeof client ? false : true = true;`;
-    Deno.writeTextFileSync(`${project}/typed.mts`, typed.replace(").text)", ")?.text)"));
+    Deno.writeTextFileSync(
+      `${project}/typed.mts`,
+      typed.replace("queue(", "queue<{ total: number }>(").replace(").result)", ").state)"),
+    );
     await run(project, "npx --no-install tsc --strict --noEmit --target es2022 --module node16 typed.mts");
     await run(project, `node -e ${shellQuoted(TEST_CLUSTER)}`);
   },
