@@ -38,10 +38,10 @@ const ALL_FAMILIES = ["peer", "request", "response"] as const;
 const LONG_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
 /**
- * The error that a closed reader throws. All readers share one instance, because every one-shot connection
+ * The failure of a closed reader. It becomes an Error only if the reader is used again, because every connection
  * closes its reader, and creating an Error costs more than decoding a message.
  */
-const CLOSED = new PackraftError("truncated", "the reader was closed");
+const CLOSED = "the reader was closed";
 
 /**
  * Decodes packets from a byte stream that arrives in arbitrary chunks.
@@ -75,7 +75,7 @@ export class PacketReader {
   #partialBytes = 0;
   /** The total length of the frame in `#partial`, or 0 until its header has been validated. */
   #totalBytes = 0;
-  #failure: PackraftError | undefined;
+  #failure: PackraftError | typeof CLOSED | undefined;
 
   /** Creates a reader for one connection. */
   constructor(options: PacketReaderOptions = {}) {
@@ -112,6 +112,7 @@ export class PacketReader {
    * @throws {PackraftError} on invalid input, and on every later call because the frame boundary is lost
    */
   next(): Packet | undefined {
+    if (this.#failure === CLOSED) throw new PackraftError("truncated", CLOSED);
     if (this.#failure !== undefined) throw this.#failure;
     try {
       for (let chunk = this.#chunks.first; chunk !== undefined; chunk = this.#chunks.first) {
@@ -204,7 +205,7 @@ export class PacketReader {
     this.#totalBytes = 0;
   }
 
-  #fail(error: PackraftError): void {
+  #fail(error: PackraftError | typeof CLOSED): void {
     this.#failure ??= error;
     this.#chunks.clear();
     this.#offset = 0;
