@@ -102,7 +102,7 @@ testOnProcesses(
     const typed = `${app}\nconst isTyped: 0 extends 1 & typeof client ? false : true = true;`;
     Deno.writeTextFileSync(
       `${project}/typed.mts`,
-      typed.replace("queue(", "queue<{ total: number }>(").replace(").result)", ").state)"),
+      typed.replace("queue(", "queue<{ total: bigint }>(").replace(").result)", ").state)"),
     );
     await run(project, "npx --no-install tsc --strict --noEmit --target es2022 --module node16 typed.mts");
     await run(project, `node -e ${shellQuoted(TEST_CLUSTER)}`);
