@@ -38,8 +38,8 @@ const ALL_FAMILIES = ["peer", "request", "response"] as const;
 const LONG_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
 /**
- * The failure of a closed reader. It becomes an Error only if the reader is used again, because every connection
- * closes its reader, and creating an Error costs more than decoding a message.
+ * The failure of a closed reader. It becomes an Error only if the reader is used again, because every
+ * connection closes its reader, and creating an Error costs more than decoding a message.
  */
 const CLOSED = "the reader was closed";
 
