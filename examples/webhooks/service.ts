@@ -1,7 +1,7 @@
 /**
  * A webhook service for many tenants. Each customer's events arrive in order, tenants take turns within their
- * limits, a 429 pauses only its tenant, and the last attempt of each delivery is recorded. Run any number of
- * these processes:
+ * limits, a 429 pauses only its tenant, and each delivery's outcome is recorded. Run any number of these
+ * processes:
  *
  *     deno run --allow-net --allow-env examples/webhooks/service.ts 127.0.0.1:9001
  */
@@ -27,22 +27,27 @@ const MINUTE_MS = 60_000;
 const BACKOFF_MS = [1_000, 10_000, ...[1, 10, 60, 360, 960].map((minutes) => minutes * MINUTE_MS)];
 const MAX_PAUSE_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * 60 * MINUTE_MS;
-const RECORD_TTL_MS = 7 * DAY_MS;
+/** Short, because outcomes use the storage quota: this keeps 60,000 for a tenant at its rate limit. */
+const OUTCOME_TTL_MS = 10 * MINUTE_MS;
+/** The limits of the service, and those of each tenant. `queue.tenant(name).configure()` overrides them. */
+const LIMITS = {
+  concurrency: 200,
+  tenantConcurrency: 10,
+  tenantRateLimit: { max: 100, windowMs: 1_000 },
+  tenantMaxJobs: 100_000,
+};
 
-/**
- * Sets the limits of the service, and those of each tenant. `queue.tenant(name).configure()` overrides them.
- */
-export function configure(client: Client, options?: CallOptions): Promise<void> {
-  return client.queue("webhooks").configure({
-    concurrency: 200,
-    tenantConcurrency: 10,
-    tenantRateLimit: { max: 100, windowMs: 1_000 },
-    tenantMaxJobs: 100_000,
-  }, options);
+/** Sets the limits of a queue that has none of them yet. From then on they are the operator's to change. */
+export async function configure(client: Client, options?: CallOptions): Promise<void> {
+  const queue = client.queue("webhooks");
+  const isLimited = Object.entries(await queue.settings(options))
+    .some(([name, value]) => name in LIMITS && value !== null);
+  if (!isLimited) await queue.configure(LIMITS, options);
 }
 
 /**
- * Resolves to the event's id. Throws a `QuotaExceededError` if the tenant has too many undelivered events.
+ * Resolves to the key of the delivery's outcome, for `get()` or `waitForOutcome()`. Throws a
+ * `QuotaExceededError` if the tenant has too many undelivered events.
  */
 export async function publish(
   client: Client,
@@ -50,8 +55,14 @@ export async function publish(
   customer: string,
   webhook: Webhook,
 ): Promise<string> {
-  const options = { tenant, group: customer, backoffScheduleMs: BACKOFF_MS };
-  return (await client.queue<Webhook>("webhooks").enqueue(webhook, options)).id;
+  const key = `deliveries/${encodeURIComponent(tenant)}/${crypto.randomUUID()}`;
+  await client.queue<Webhook>("webhooks").enqueue(webhook, {
+    tenant,
+    group: customer,
+    backoffScheduleMs: BACKOFF_MS,
+    outcome: { key, ttlMs: OUTCOME_TTL_MS },
+  });
+  return key;
 }
 
 /** Delivers events until `signal` is aborted. */
@@ -63,14 +74,9 @@ export function work(client: Client, signal: AbortSignal): Promise<void> {
   });
 }
 
-async function deliver(client: Client, { url, event }: Webhook, job: Job<Webhook>): Promise<void> {
+/** Resolves to the result for the delivery's outcome. */
+async function deliver(client: Client, { url, event }: Webhook, job: Job<Webhook>) {
   const { id, tenant = "", attempt, signal } = job;
-  const record = (outcome: { status: number } | { error: string }) =>
-    client.put(
-      `deliveries/${encodeURIComponent(tenant)}/${id}`,
-      JSON.stringify({ ...outcome, attempt, time: new Date() }),
-      { ttlMs: RECORD_TTL_MS },
-    );
   const response = await fetch(url, {
     method: "POST",
     // Delivery is at least once, so a receiver should ignore an id that it has seen.
@@ -78,20 +84,19 @@ async function deliver(client: Client, { url, event }: Webhook, job: Job<Webhook
     body: JSON.stringify(event),
     redirect: "manual",
     signal,
-  }).catch(async (error) => {
-    await record({ error: String(error) });
-    throw error;
   });
   await response.body?.cancel();
-  await record({ status: response.status });
   if (response.status === 429) {
     const header = response.headers.get("retry-after") ?? ""; // seconds, or a date
     const askedMs = /^\d+$/.test(header) ? 1_000 * Number(header) : Date.parse(header) - Date.now();
     const forMs = Number.isNaN(askedMs) ? MINUTE_MS : Math.min(Math.max(askedMs, 1_000), MAX_PAUSE_MS);
-    await client.queue("webhooks").tenant(tenant).pause({ forMs, signal });
-    throw new RetryLaterError({ delayMs: 0 }); // uses no attempt, and keeps its place among the customer's events
+    // If the cluster is down, only this event waits. The tenant's next 429 tries to pause it again.
+    const delayMs = await client.queue("webhooks").tenant(tenant).pause({ forMs, signal, timeoutMs: 2_000 })
+      .then(() => 0, () => forMs);
+    throw new RetryLaterError({ delayMs }); // uses no attempt, and keeps its place among the customer's events
   }
   if (!response.ok) throw new Error(`the endpoint returned ${response.status}`);
+  return { status: response.status, attempt };
 }
 
 if (import.meta.main) {

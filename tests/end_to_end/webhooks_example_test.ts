@@ -1,10 +1,10 @@
-/** Runs examples/webhooks on three nodes, through a 429 and the loss of a node. */
-import { assert, assertEquals, assertGreaterOrEqual, assertLess } from "@std/assert";
+/** Runs examples/webhooks on three nodes, through a 429, the loss of a node and an outage. */
+import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertObjectMatch } from "@std/assert";
 import { configure, publish, work } from "../../examples/webhooks/service.ts";
 import { connect } from "../../src/client/mod.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
 import { testOnProcesses } from "../support/registration.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { eventually, sleep, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 
 const [CUSTOMERS, EVENTS] = [100, 3];
 
@@ -33,16 +33,14 @@ testOnProcesses("the webhook service keeps each customer's order, and isolates i
       published.push(publish(client, tenant, `${customer}`, { url, event: `${tenant}/${customer}/${step}` }));
     }
   }
-  const ids = await Promise.all(published);
+  const keys = await Promise.all(published);
 
   const stop = new AbortController();
   const working = work(client, stop.signal);
   await eventually("the quiet tenant's events", WAIT_TIMEOUT_MS, () => arrivalsMs.has("quiet/0/2"));
   await cluster.stop((await client.cluster.members()).leader!);
-  await eventually(
-    "an empty queue",
-    WAIT_TIMEOUT_MS,
-    async () => (await client.queue("webhooks").stats()).completed === ids.length,
+  const outcomes = await Promise.all(
+    keys.map((key) => client.waitForOutcome<{ status: number }>(key, { timeoutMs: WAIT_TIMEOUT_MS })),
   );
   stop.abort();
   await working;
@@ -53,18 +51,50 @@ testOnProcesses("the webhook service keeps each customer's order, and isolates i
     assertEquals(events.map((event) => event.at(-1)), ["0", "1", "2"]);
   }
   assertGreaterOrEqual(arrivalsMs.get("limited/0/0")! - limitedAtMs!, 1_900);
-  const records = await client.list<{ status: number }>({ prefix: "deliveries/" }).toArray();
-  assert(records.length === ids.length && records.every((record) => record.json().status === 200));
+  assert(outcomes.every((outcome) => outcome.state === "completed" && outcome.result?.status === 200));
+});
 
-  await endpoint.shutdown();
-  const id = await publish(client, "gone", "0", { url, event: "refused" });
-  const stopAgain = new AbortController();
-  const retrying = work(client, stopAgain.signal);
-  await eventually(
-    "a record of the refused connection",
-    WAIT_TIMEOUT_MS,
-    async () => "error" in ((await client.get(`deliveries/gone/${id}`))?.json<object>() ?? {}),
-  );
-  stopAgain.abort();
-  await retrying;
+testOnProcesses("an outage neither repeats an accepted event nor ignores a 429", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.startAll();
+  await using client = await connect({ servers: cluster.servers });
+  const queue = client.queue("webhooks");
+  const requested: number[] = [];
+  const outage = Promise.withResolvers<void>();
+  await using endpoint = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
+    const status: number = await request.json();
+    requested.push(status);
+    await outage.promise;
+    return new Response(null, { status, headers: { "retry-after": "600" } });
+  });
+  const url = `http://127.0.0.1:${endpoint.addr.port}`;
+  const accepted = await publish(client, "a", "0", { url, event: 200 });
+  await publish(client, "b", "0", { url, event: 429 });
+  const stop = new AbortController();
+  const working = work(client, stop.signal);
+  await eventually("both requests", WAIT_TIMEOUT_MS, () => requested.length === 2);
+  await cluster.stop(1);
+  outage.resolve();
+  await sleep(3_000); // longer than the service tries to pause the tenant
+  await cluster.start(1);
+
+  const outcome = await client.waitForOutcome(accepted, { timeoutMs: WAIT_TIMEOUT_MS });
+  assertObjectMatch(outcome, { result: { status: 200, attempt: 1 } });
+  const findPutOff = async () => (await Array.fromAsync(queue.list("delayed")))[0];
+  const { attempts, time } = await eventually("the event to be put off", WAIT_TIMEOUT_MS, findPutOff);
+  assertEquals([attempts, requested.toSorted()], [0, [200, 429]]);
+  assertGreaterOrEqual(time!.getTime(), Date.now() + 500_000);
+  stop.abort();
+  await working;
+});
+
+testOnProcesses("a start of the webhook service keeps the limits that an operator has set", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.startAll();
+  await using client = await connect({ servers: cluster.servers });
+  const queue = client.queue("webhooks");
+  await configure(client);
+  await queue.configure({ concurrency: 7, tenantMaxJobs: null });
+  await configure(client);
+  assertObjectMatch(await queue.settings(), { concurrency: 7, tenantConcurrency: 10, tenantMaxJobs: null });
 });
