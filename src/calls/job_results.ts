@@ -21,10 +21,12 @@ const encoder = new TextEncoder();
 /**
  * Encodes a job's result as JSON. It never throws, because the job has succeeded anyway: a result that cannot
  * be recorded is replaced by the reason.
+ *
+ * @param isParsed whether it comes from `JSON.parse`, and so needs no check that it is serializable
  */
-export function encodeJobResult(result: unknown): JobResult {
+export function encodeJobResult(result: unknown, isParsed = false): JobResult {
   try {
-    const text = JSON.stringify(toSerializable(result, "json", "result"));
+    const text = JSON.stringify(isParsed ? result : toSerializable(result, "json", "result"));
     if (text === undefined) return NO_JOB_RESULT;
     const json = encoder.encode(text);
     if (json.length <= MAX_JOB_RESULT_BYTES) return { json, error: "" };

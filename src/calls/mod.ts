@@ -121,6 +121,7 @@ export { decodeContender, decodeLockKey, encodeLockName } from "./lock_entries.t
 export {
   checkedDelayMs,
   checkedIntervalMs,
+  checkedQueueName,
   createEnqueue,
   encodePayload,
   ENQUEUE_OPTIONS,
@@ -168,7 +169,13 @@ export {
   type TenantSettings,
 } from "./queue_settings.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
-export { explainOldNode, isTransient, REJECTION_MESSAGES, toRejectedError } from "./rejections.ts";
+export {
+  claimRefused,
+  explainOldNode,
+  isTransient,
+  REJECTION_MESSAGES,
+  toRejectedError,
+} from "./rejections.ts";
 export { type QueueClock, WriteQueue } from "./session/write_queue.ts";
 export { type SessionWrite, type WriteSession, WriteWindow } from "./session/write_window.ts";
 export {

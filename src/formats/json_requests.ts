@@ -6,8 +6,8 @@
 import { jsonExcerpt, UsageError } from "./input.ts";
 import { stripUtf8Mark, tryDecodeUtf8 } from "../text/mod.ts";
 
-/** The field that holds a user's own value, in which the last of two fields with one name wins. */
-const USER_VALUE_FIELD = "json";
+/** The fields that hold a user's own value, in which the last of two fields with one name wins. */
+const USER_VALUE_FIELDS = ["json", "result"];
 
 /**
  * Decodes JSON or a number from UTF-8, with or without a byte order mark.
@@ -59,7 +59,7 @@ export function checkRepeatedFields(json: string, location: string): void {
         throw new UsageError(`${location}: the field ${jsonExcerpt(name)} is repeated; specify it once`);
       }
       objects.set(name, object);
-      userValueDepth = name === USER_VALUE_FIELD ? enclosing.length : Infinity;
+      userValueDepth = USER_VALUE_FIELDS.includes(name) ? enclosing.length : Infinity;
     }
   }
 }

@@ -55,11 +55,8 @@ function classify(error: unknown): HttpError {
         "this Idempotency-Key was used for a different write; use a new key for each write",
       );
     }
-    if (
-      !mayHaveTakenEffect && (code === "rejected" || code === "compacted" || code === "failedPrecondition")
-    ) {
-      return new HttpError(code, message);
-    }
+    const isConflict = code === "rejected" || code === "failedPrecondition" || code === "claimLost";
+    if (!mayHaveTakenEffect && (isConflict || code === "compacted")) return new HttpError(code, message);
   }
   return toHttpError(error);
 }
