@@ -301,3 +301,27 @@ virtualTest("an outcome needs a key and a TTL, and Deno KV's enqueue takes none"
     "outcome",
   );
 });
+
+virtualTest(
+  "a debounced job that fails after its successor's enqueue is not reported as kept",
+  async (client) => {
+    const deduplication = { id: "page", until: "started", replace: true } as const;
+    const options = { deduplication, group: "page", backoffScheduleMs: [] };
+    const failed: unknown[] = [];
+    await client.queue().enqueue("old", { ...options, outcome: { key: "old", ttlMs: 60_000 } });
+    void client.queue().listen(async (message) => {
+      if (message === "old") {
+        await client.queue().enqueue("new", { ...options, outcome: { key: "new", ttlMs: 60_000 } });
+      }
+      throw new Error("expected");
+    }, {
+      onError() {},
+      onFailed: (_, { message }) => failed.push(message),
+    });
+    assertEquals((await client.waitForOutcome("old")).state, "cancelled");
+    assertEquals((await client.waitForOutcome("new")).state, "failed");
+    await client.queue().stats();
+    assertEquals(failed, ["new"]);
+    await client.close();
+  },
+);
