@@ -173,6 +173,7 @@ export {
   claimRefused,
   explainOldNode,
   isTransient,
+  levelTooLow,
   REJECTION_MESSAGES,
   toRejectedError,
 } from "./rejections.ts";

@@ -309,6 +309,14 @@ export class RpcClient {
     return this.#writer.barriers.add(() => this.#cluster.featureLevel < belowLevel);
   }
 
+  /** Whether the cluster lacks a feature level. It asks with a new handshake, since the level can rise. */
+  async lacksLevel(level: number, options?: CallOptions): Promise<boolean> {
+    if (this.#cluster.featureLevel >= level) return false;
+    const probe = new RpcClient({ ...this.#options, clientId: undefined });
+    await probe.ping(options).finally(() => probe.close());
+    return probe.#cluster.featureLevel < level;
+  }
+
   /** The members of the cluster. Linearizable. */
   async members(options?: CallOptions): Promise<MembersResponse> {
     validateOptions(options, CALL_OPTIONS);
