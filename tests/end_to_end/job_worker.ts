@@ -1,7 +1,7 @@
 /**
  * A worker for `job_recipes_test.ts` that runs the queue guide's recipe: `job_worker.ts SERVERS [crash]`.
  *
- * With `crash`, it dies when it has committed an order whose job is not completed.
+ * With `crash`, it dies as soon as it has committed an order.
  */
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
 import { createClient, type Job } from "../../src/client/mod.ts";
@@ -10,7 +10,7 @@ import { sleep } from "../support/waiting.ts";
 
 const [servers = "", mode] = Deno.args;
 
-// The recipe has no hook between its commit and the completion of the job, where a repeated effect starts.
+// The recipe has no hook between its commit and the end of its handler, where a failure could repeat an effect.
 const { listen } = Queue.prototype;
 Queue.prototype.listen = function (handler) {
   const failAfterOrder = async (message: unknown, job: Job) => {

@@ -134,18 +134,20 @@ testOnProcesses("drafty queue list --json prints every message unless it is limi
 });
 
 testOnProcesses(
-  "the queue guide's handler honours Retry-After, and its status page follows a job",
+  "the queue guide's handler honours Retry-After, and its producer gets a result",
   async () => {
     await using cluster = new HttpCluster(1);
     await cluster.start(1);
     await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
-    const blocks = ["Put a job off", "Look up a job"].map((heading) =>
-      /```ts ignore\n([^]*?)```/.exec(GUIDE.split(`## ${heading}`)[1]!)![1]
+    const [worker, waiter] = ["Put a job off", "Wait for a job's outcome"].map((heading) =>
+      /```ts ignore\n([^]*?)```/.exec(GUIDE.split(`## ${heading}`)[1]!)![1]!
     );
-    const body = blocks.join("").replace(/^import .*/, "").replaceAll(/^await /gm, "void ");
-    const source = `export default (client, RetryLaterError) => { ${body}; return getStatus; }`;
+    const body = worker!.replace(/^import .*/, "").replaceAll(/^await /gm, "void ") + waiter;
+    const source = `export default async (client, RetryLaterError, console) => { ${body} }`;
     const { default: start } = await import(`data:application/typescript,${encodeURIComponent(source)}`);
-    const getStatus = start(client, RetryLaterError);
+    const logged: string[] = [];
+    await start(client, RetryLaterError, { log: (line: string) => logged.push(line) });
+    assertEquals(logged, ["/reports/may.pdf"]);
 
     await using endpoint = Deno.serve(
       { hostname: "127.0.0.1", port: 0, onListen() {} },
@@ -163,16 +165,6 @@ testOnProcesses(
       const job = await webhooks.get(id);
       assertEquals([job?.attempts, Math.round((Number(job?.time) - Date.now()) / 3_600_000)], [0, 2]);
     }
-
-    const { id } = await client.queue("reports").enqueue({ month: "may" }, { delayMs: 600_000 });
-    assertEquals((await getStatus(id)).state, "delayed");
-    assertEquals(await getStatus(id.slice(1)), { state: "unknown" });
-    await client.queue("reports").retry(id);
-    await eventually(
-      "the result",
-      WAIT_TIMEOUT_MS,
-      async () => (await getStatus(id)).result === "/reports/may.pdf",
-    );
   },
 );
 
@@ -436,3 +428,49 @@ testOnProcesses("explain counts and names the tenants that are held back", async
       "Tenants of queue hooks: initech (full), acme (paused).",
   );
 });
+
+testOnProcesses("the queue guide's debounced jobs become one", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const [, body] = /```ts ignore\n([^]*?)```/.exec(GUIDE.split("### Debouncing")[1]!)!;
+  const source = `export default async (client) => { ${body} }`;
+  const { default: edit } = await import(`data:application/typescript,${encodeURIComponent(source)}`);
+  await Promise.all([edit(client), edit(client)]);
+  const { ready, delayed } = await client.queue("index").stats();
+  assertEquals(ready + delayed, 1);
+});
+
+testOnProcesses(
+  "drafty queue enqueue --wait prints a result or fails, and get reads the outcome",
+  async () => {
+    await using cluster = new HttpCluster(1);
+    await cluster.start(1);
+    await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+    for (const [handle, db] of [[client, ""], [client.database("shop"), " --db shop"]] as const) {
+      const run = (line: string) => runWith({}, ...(line + db).split(" "), ...serverOptions(cluster));
+      const wait = (rest: string) =>
+        run(`queue enqueue jobs --outcome runs/7 --outcome-ttl 1h --wait ${rest}`);
+      void handle.queue<number>("jobs").listen(async (n, { id }) => {
+        if (n === 0) throw new NonRetryableError("zero\x1b[2J");
+        if (n === 1) await handle.queue("jobs").cancel(id);
+        return n === 2 ? 2n : n === 3 ? undefined : { square: n * n };
+      }, { onError() {} });
+      assertEquals(successText(await wait("7")), '{"square":49}\n');
+      const completed = JSON.parse(successText(await wait("7 --json")));
+      assertEquals(completed, { ok: true, state: "completed", id: completed.id, result: { square: 49 } });
+      assertEquals({ ok: true, ...JSON.parse(successText(await run("get runs/7"))) }, completed);
+      assertEquals(
+        { ok: true, ...JSON.parse(JSON.parse(successText(await run("get runs/7 --json"))).value) },
+        completed,
+      );
+      assertMatch(failureText(await wait("0"), 1), /has failed: NonRetryableError: zero\\\w+\[2J\n$/);
+      assertMatch(failureText(await wait("1"), 1), /was cancelled/);
+      assertMatch(JSON.parse((await wait("2 --json")).out).result_error, /bigint/);
+      assertEquals(successText(await wait("3")), "");
+      for (const partial of ["--wait", "--outcome key", "--outcome-ttl 1h --wait"]) {
+        failureText(await run(`queue enqueue jobs 1 ${partial}`), 2);
+      }
+    }
+  },
+);

@@ -222,6 +222,16 @@ slowTest("the server and its OpenAPI document agree", async () => {
     );
     await post(action === "fail" || action === "postpone" ? 200 : 404, "retry", { id });
   }
+  for (const completes of [false, true]) {
+    await post(200, "messages", { json: 1, outcome: { key: ["runs", 7], ttl_ms: 60_000 } });
+    const { receipt } = (await call(200, "POST /v1/queues/a%2Fb/claim?db=d")).message;
+    const fence = { queue: "a/b", receipt };
+    const json = { fence, complete: { ...fence, result: [1] } };
+    for (const status of [200, 409]) {
+      if (completes) await call(status, "POST /v1/txn?db=d", { json });
+      else await post(status, "acknowledge", { receipt, result: [1] });
+    }
+  }
   await post(404, "cancel", { id });
   await post(404, "update", { id, json: 2 });
   await post(412, "update", { id, json: 2, if_checksum: "00000000" });

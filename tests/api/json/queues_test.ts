@@ -386,3 +386,68 @@ testOnLoopback("a queue's backlog leaves out the jobs that are held back, and no
   ) answers.push(await step().then(hasBacklog));
   assertEquals(answers, [true, true, false, true, false]);
 });
+
+testOnLoopback(
+  "a worker records a result, and completes or fences a transaction with its receipt",
+  async () => {
+    await using cluster = await ApiCluster.start();
+    for (const [query, as] of [["", "shop"], ["?db=d", "admin"]]) {
+      const post = (path: string, json: unknown) => cluster.json(`POST /v1/${path}${query}`, { as, json });
+      const read = (key: string) => cluster.json(`GET /v1/kv/${key}${query}`, { as });
+      const outcome = { key: "shop/run", ttl_ms: 60_000 };
+      const start = async () => {
+        const { id } = await post("queues/shop%2Fmail/messages", { json: 1, outcome });
+        assertEquals(await read("shop/run"), { state: "pending", id });
+        const { receipt } = (await post("queues/shop%2Fmail/claim", {})).message;
+        return { id, receipt, claim: { queue: "shop/mail", receipt } };
+      };
+      for (const result of [undefined, null, { result: "é" }, "x".repeat(300_000)]) {
+        for (const path of ["queues/shop%2Fmail/acknowledge", "txn"]) {
+          const { id, receipt, claim } = await start();
+          await post(path, path === "txn" ? { complete: { ...claim, result } } : { receipt, result });
+          const { resultError, ...recorded } = await read("shop/run");
+          const isTooLarge = typeof result === "string";
+          assertEquals([recorded.state, recorded.id, recorded.result], [
+            "completed",
+            id,
+            isTooLarge ? undefined : result,
+          ]);
+          assertEquals(/at most 262144 bytes/.test(resultError), isTooLarge);
+        }
+      }
+
+      const { claim } = await start();
+      const writes = [{ sum: "shop/sold", u64: 1 }];
+      assertEquals((await post("txn", { writes, fence: claim })).sums, ["1"]);
+      const checks = [{ key: "shop/sold", version: null }];
+      assertEquals((await post("txn", { checks, writes, complete: claim })).code, "conditionFailed");
+      for (
+        const bad of [null, {}, { ...claim, receipt: "7" }, { ...claim, queue: "" }, { ...claim, results: 1 }]
+      ) {
+        for (const name of ["fence", "complete"]) {
+          assertEquals(
+            (await post("txn", { writes, [name]: bad })).code,
+            "badRequest",
+          );
+        }
+      }
+      assertEquals((await post("txn", { writes, fence: { ...claim, result: 1 } })).code, "badRequest");
+      assertEquals((await post("txn", { writes, complete: claim })).sums, ["2"]);
+      for (const name of ["fence", "complete"]) {
+        const { code, outcome } = await post("txn", { writes, [name]: claim });
+        assertEquals([code, outcome], ["claimLost", "not_done"]);
+      }
+      for (const bad of [null, "key", { key: "shop/run" }, { ttl_ms: 1 }, { key: "shop/run", ttlMs: 1 }]) {
+        const { code, error } = await post("queues/shop%2Fmail/messages", { json: 1, outcome: bad });
+        assertEquals([code, error.startsWith("outcome")], ["badRequest", true], error);
+      }
+    }
+    const post = (path: string, json: unknown) => cluster.json(`POST /v1/${path}`, { as: "shop", json });
+    const outcome = { key: "other/run", ttl_ms: 1 };
+    assertEquals((await post("queues/shop%2Fmail/messages", { json: 1, outcome })).code, "forbidden");
+    assertEquals(
+      (await post("txn", { complete: { queue: "other", receipt: `${"0".repeat(20)}-1` } })).code,
+      "forbidden",
+    );
+  },
+);
