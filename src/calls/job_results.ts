@@ -22,9 +22,11 @@ const encoder = new TextEncoder();
  * Encodes a job's result as JSON. It never throws, because the job has succeeded anyway: a result that cannot
  * be recorded is replaced by the reason.
  *
- * @param isParsed whether it comes from `JSON.parse`, and so needs no check that it is serializable
+ * @param isParsed whether it comes from `JSON.parse`, and so needs no check that it is serializable. It is
+ * then an error if parsing would have changed it.
  */
 export function encodeJobResult(result: unknown, isParsed = false): JobResult {
+  if (isParsed && result instanceof Error) return omitResult(result.message);
   try {
     const text = JSON.stringify(isParsed ? result : toSerializable(result, "json", "result"));
     if (text === undefined) return NO_JOB_RESULT;

@@ -29,13 +29,15 @@ interface Level {
  * Returns undefined if there is none. The caller appends advice on how to fix it.
  *
  * @param json valid JSON
+ * @param skipped the path of an object's field whose numbers do not count
  * @returns for example "the number 9007199254740993 at users[0].id would become 9007199254740992"
  */
-export function describeChangedNumber(json: string): string | undefined {
+export function describeChangedNumber(json: string, skipped?: readonly string[]): string | undefined {
   if (!LARGE_NUMBER.test(json)) return undefined;
   const path: Level[] = [];
   let level: Level = { index: 0, nameAt: -1 };
   let stringAt = 0;
+  const isInField = (name: string, depth: number) => json.startsWith(`"${name}"`, path[depth]?.nameAt ?? 0);
   // This loop blocks the event loop until it ends, so for speed it tracks offsets instead of creating
   // strings.
   for (let at = 0; at < json.length; at++) {
@@ -56,7 +58,7 @@ export function describeChangedNumber(json: string): string | undefined {
     } else if (character === "-" || isDigit(json, at)) {
       const end = findNumberEnd(json, at);
       const token = end - at < "1e400".length ? undefined : json.slice(at, end);
-      if (token !== undefined && wouldChange(token)) {
+      if (token !== undefined && wouldChange(token) && !skipped?.every(isInField)) {
         return `the number ${truncate(token)}${formatLocation(json, path)} would become ${Number(token)}`;
       }
       at = end - 1;

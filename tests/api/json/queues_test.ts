@@ -415,6 +415,15 @@ testOnLoopback(
           assertEquals(/at most 262144 bytes/.test(resultError), isTooLarge);
         }
       }
+      const large = (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON("1234567890123456789");
+      for (const path of ["queues/shop%2Fmail/acknowledge", "txn"]) {
+        const { receipt, claim } = await start();
+        const result = { id: large };
+        const writes = [{ set: "shop/id", json: large }];
+        assertEquals((await post("txn", { complete: { ...claim, result }, writes })).code, "badRequest");
+        await post(path, path === "txn" ? { complete: { ...claim, result } } : { receipt, result });
+        assertMatch((await read("shop/run")).resultError, /1234567890123456789 at .*result\.id would become/);
+      }
 
       const { claim } = await start();
       const writes = [{ sum: "shop/sold", u64: 1 }];
