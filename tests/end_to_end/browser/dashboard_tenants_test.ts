@@ -50,6 +50,11 @@ queueTest("editing a job loses neither the draft nor another's change", async (p
   await open("state=failed");
   await press(page, "Edit");
   await editor.fill('"mine"');
+  // This is a node's response during a rolling upgrade.
+  const json = { error: "upgrade the nodes first", reason: "levelTooLow", outcome: "not_done" };
+  await page.route(/update/, (route) => route.fulfill({ status: 409, json }), { times: 1 });
+  await press(dialog, "Save");
+  await dialog.getByText("save again once all are upgraded").waitFor();
   // The other change commits while the save is on its way.
   await page.route(/update/, (route) => queue.update(id, "theirs").then(() => route.continue()), {
     times: 1,
@@ -151,6 +156,12 @@ queueTest("the largest and the paused tenants are listed, and a mistyped one is 
   await page.getByRole("dialog").getByRole("link").press("Enter");
   await see(page, "Delayed 10");
   assertEquals(await page.locator("dialog").count(), 0);
+
+  await find("acme-corp ");
+  await press(page, "Pause");
+  await confirm(page, "Pause");
+  await see(page, "Held back: paused.");
+  await see(page, warning);
 });
 
 queueTest("a queue and a tenant are paused for a while, or until resumed", async (page, queue, open) => {

@@ -158,11 +158,12 @@ export function queueControls(app, queue, { whole, shown: { stats, settings } })
 }
 
 /**
- * Whether a tenant has no jobs, no pause, and only the limits that its queue has for each tenant.
+ * Whether a tenant has no jobs, and only the limits that its queue has for each tenant. A pause does not
+ * count, so that the warning stays after a mistyped name has been paused.
  * @param {Stats} stats @param {Settings} own @param {Settings} defaults
  */
 function isUnused(stats, own, defaults) {
-  return countMessages(stats) === 0 && !stats.is_paused &&
+  return countMessages(stats) === 0 &&
     JSON.stringify([own.concurrency, own.rate_limit, own.max_jobs]) ===
       JSON.stringify([defaults.tenant_concurrency, defaults.tenant_rate_limit, defaults.tenant_max_jobs]);
 }
