@@ -1,6 +1,7 @@
 /** During a rolling upgrade, two builds apply one log and send each other snapshots. */
 import { assertEquals } from "@std/assert";
 import { pathToFileURL } from "node:url";
+import { FEATURE_LEVELS } from "../../../packraft/mod.ts";
 import { Random } from "../../../sim/platform/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { hashBytes } from "../../../src/state_machine/mod.ts";
@@ -8,16 +9,38 @@ import { drain } from "../../support/kv/history_harness.ts";
 import { countFromEnvironment, testOnProcesses } from "../../support/registration.ts";
 import { extractRelease, findHistoryProblem } from "./builds.ts";
 import { RandomCommands } from "./random_commands.ts";
+import { RandomQueueCommands } from "./random_queue_commands.ts";
 
 const FIRST_SEED = await countFromEnvironment("DRAFTY_PROPERTY_SEED", 1);
-/** One run each. The small quota rejects writes and evicts history. */
-const QUOTAS_BYTES = [Infinity, Infinity, 1_000_000, 600_000];
-const STEP_COUNT = 1_500;
+const RUN_COUNT = await countFromEnvironment("DRAFTY_SAME_STATE_RUNS", 4);
+/** The runs take these in turn. A small quota rejects writes and evicts history. */
+const WORKLOADS = [
+  { quotaBytes: Infinity, queueShare: 0.1 },
+  { quotaBytes: 600_000, queueShare: 0.1 },
+  { quotaBytes: Infinity, queueShare: 0.95 },
+  { quotaBytes: 2_000_000, queueShare: 0.95 },
+];
+const STEP_COUNT = 1_000;
+/** A run stays this long at each feature level before the last release's. */
+const STEPS_PER_LEVEL = 150;
+const LAST_RELEASE = "0.3.0";
 
-/** Applies the same random log to both state machines, and compares everything that can be observed. */
-function compareMachines(released: KeyValueMachine, current: KeyValueMachine, seed: number): void {
+/**
+ * Applies the same random log to both state machines, and compares everything that can be observed.
+ *
+ * @param queueShare the fraction of the commands and queries that are for queues
+ */
+function compareMachines(
+  released: KeyValueMachine,
+  current: KeyValueMachine,
+  seed: number,
+  queueShare: number,
+): void {
   const random = new Random(seed, "log");
   const commands = new RandomCommands(random);
+  const queueCommands = new RandomQueueCommands(random, released);
+  let level = 0;
+  released.getFeatureLevel = current.getFeatureLevel = () => level;
   const context = { index: 1, timeMs: 1_000_000, elapsedMs: 0 };
   const getRevision = (database: string) => released.histories.get(database)?.revision ?? 0;
   const compare = (what: string, observe: (machine: KeyValueMachine) => unknown) =>
@@ -43,7 +66,14 @@ function compareMachines(released: KeyValueMachine, current: KeyValueMachine, se
     context.index++;
     context.timeMs += passedMs;
     context.elapsedMs += passedMs;
-    const command = commands.createCommand(context.index, getRevision);
+    level = Math.min(Math.floor(step / STEPS_PER_LEVEL), FEATURE_LEVELS.indexOf(LAST_RELEASE) + 1);
+    const isForQueue = random.chance(queueShare);
+    const command = isForQueue
+      ? queueCommands.createCommand(context.index)
+      : commands.createCommand(context.index, getRevision);
+    compare("required level", (machine) => machine.requiredLevel(command));
+    // A leader does not append such a command.
+    if (released.requiredLevel(command) > level) continue;
     compare("result", (machine) => {
       machine.advanceTime({ ...context });
       return machine.apply(command, { ...context, digest: hashBytes(command) }).toHex();
@@ -53,7 +83,7 @@ function compareMachines(released: KeyValueMachine, current: KeyValueMachine, se
     ));
 
     // Readers advance slowly, so that writes come between their pages.
-    const query = commands.createQuery(getRevision);
+    const query = isForQueue ? queueCommands.createQuery() : commands.createQuery(getRevision);
     if (random.chance(0.3)) openReader((machine) => machine.query(query));
     if (random.chance(0.02)) openReader((machine) => machine.snapshot());
     if (readers.length > 0) {
@@ -82,19 +112,19 @@ function compareMachines(released: KeyValueMachine, current: KeyValueMachine, se
 }
 
 testOnProcesses(
-  "0.2.0 and this build give the same results, digests and snapshots, and load each other's snapshots",
+  `${LAST_RELEASE} and this build give the same results, digests and snapshots, and load each other's`,
   async () => {
     using stack = new DisposableStack();
     const folder = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
-    const source = await extractRelease("0.2.0", folder);
+    const source = await extractRelease(LAST_RELEASE, folder);
     const release: { KeyValueMachine: typeof KeyValueMachine } = await import(
       pathToFileURL(`${source}/src/kv/mod.ts`).href
     );
-    for (const [run, effectiveBytes] of QUOTAS_BYTES.entries()) {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + RUN_COUNT; seed++) {
+      const { quotaBytes, queueShare } = WORKLOADS[seed % WORKLOADS.length]!;
       const [released, current] = [new release.KeyValueMachine(1), new KeyValueMachine(2)];
-      released.quota = current.quota = { effectiveBytes };
-      current.getFeatureLevel = () => 1;
-      compareMachines(released, current, FIRST_SEED + run);
+      released.quota = current.quota = { effectiveBytes: quotaBytes };
+      compareMachines(released, current, seed, queueShare);
     }
   },
   findHistoryProblem(),
