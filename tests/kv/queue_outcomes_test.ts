@@ -297,3 +297,20 @@ Deno.test("a job can hand its deduplication id, its outcome and its tenant's las
   assertEquals([store.readOutcome(), id === job.id], [{ state: "pending", id }, false]);
   assertEquals([await store.drain(), store.follower.digest], ["successor", store.machine.digest]);
 });
+
+Deno.test("in a full store, a job leaves its space to its result, or to a successor in its queue", async () => {
+  const store = new Store();
+  const large = "x".repeat(5_000);
+  await store.add(large, OUTCOME);
+  await store.add(large, { tenant: "t", group: "g" });
+  const [first, second] = await store.claim(2);
+  store.fill();
+  const enqueue = (text: string) => ({
+    mutations: [createEnqueue("", "jobs", textPayload(text), { tenant: "t", group: "g" })],
+  });
+  await assertRejects(() => store.commit(second!, true, enqueue(large + large)), QuotaExceededError);
+  assertEquals(await store.commit(second!, true, enqueue(large)), "done");
+  store.fill();
+  await store.acknowledge(first!, toResult(`"${large.slice(1_000)}"`));
+  assertEquals(store.readOutcome().result.length, 4_000);
+});

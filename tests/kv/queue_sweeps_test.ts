@@ -84,3 +84,13 @@ Deno.test("the last change of settings reaches the names that an earlier pass ha
   store.finishSweeps();
   assertEquals(await store.drain(), "job");
 });
+
+Deno.test("a tenant's purge does not wait for the due jobs of others", async () => {
+  const store = new DirectQueue();
+  await store.addEach(1_000, () => ["flood", { tenant: "acme", delayMs: 1 }]);
+  await store.addEach(2, (number) => ["job", { tenant: "zenith", delayMs: 2 + 60_000 * number }]);
+  store.timeMs += 2;
+  await store.purge("ready", { tenant: "zenith" });
+  const { ready, delayed } = (await store.queue.forTenant("zenith").readTenant()).stats;
+  assertEquals([ready, delayed], [0, 1]);
+});

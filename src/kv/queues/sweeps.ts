@@ -54,7 +54,8 @@ export function sweepScope(queue: StoredQueue, scope: Scope): number {
   if (entries.featureLevel < LEVEL.fairSweeps) return sweep(queue), sumCounts(queue.purges.counts);
   const key = keys.purge(scope.tenant, scope.group);
   for (let left = STEP_SIZE; left > 0 && entries.peek(key);) left -= 1 + deleteSome(queue, key, left);
-  scheduleSweep(queue, entries.get(keys.single("sweep"))?.slice() ?? EMPTY);
+  // Leave a step that is scheduled alone, or a stream of purges could keep postponing it.
+  if (!queue.purges.hasAny || !entries.peek(keys.single("sweep"))) scheduleSweep(queue, EMPTY);
   const progress = entries.read(key, PURGE_PROGRESS);
   if (progress === undefined) return 0;
   const live = queue.countIn(scope);
