@@ -146,7 +146,7 @@ export abstract class StoreCalls {
    * Holds back the caller's later writes until the returned function is called, unless the cluster has this
    * feature level. Only a client's writes have an order, so this base method does nothing.
    */
-  holdWrites(_belowLevel: number): () => void {
+  holdWritesBelow(_level: number): () => void {
     return () => {};
   }
 

@@ -302,19 +302,23 @@ export class RpcClient {
    * Holds back this client's subsequent writes, except those that are `urgent` or have `passesBarriers`,
    * until the returned function is called. Their timeouts keep running. A watch uses this to determine its
    * start version before those writes take effect.
-   *
-   * @param belowLevel holds nothing back once a handshake has shown that the cluster has this feature level
    */
-  holdWrites(belowLevel = Infinity): () => void {
-    return this.#writer.barriers.add(() => this.#cluster.featureLevel < belowLevel);
+  holdWrites(): () => void {
+    return this.#writer.barriers.add();
+  }
+
+  /** Like `holdWrites()`, but holds nothing back once the cluster is known to have this feature level. */
+  holdWritesBelow(level: number): () => void {
+    if (this.#cluster.featureLevel < level) this.#cluster.levelCheckCount++;
+    return this.#writer.barriers.add(() => this.#cluster.featureLevel < level);
   }
 
   /** Whether the cluster lacks a feature level. It asks with a new handshake, since the level can rise. */
   async lacksLevel(level: number, options?: CallOptions): Promise<boolean> {
     if (this.#cluster.featureLevel >= level) return false;
-    const probe = new RpcClient({ ...this.#options, clientId: undefined });
-    await probe.ping(options).finally(() => probe.close());
-    return probe.#cluster.featureLevel < level;
+    this.#cluster.levelCheckCount++;
+    await this.ping(options);
+    return this.#cluster.featureLevel < level;
   }
 
   /** The members of the cluster. Linearizable. */

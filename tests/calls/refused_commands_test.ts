@@ -1,6 +1,6 @@
 /** Queue calls that are refused at first: by an older node, or behind due jobs. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { type ClientRequest, STORE_COMMANDS } from "../../packraft/mod.ts";
+import { type ClientRequest, LEVEL, STORE_COMMANDS } from "../../packraft/mod.ts";
 import { createQueueCalls } from "../../src/calls/mod.ts";
 import { FailedPreconditionError, ForbiddenError, RequestError, RpcCalls } from "../../src/client/mod.ts";
 import { DUE_MESSAGES } from "../../src/kv/results.ts";
@@ -64,3 +64,38 @@ virtualTest("a repeated purge follows the same new request ids on each call", as
   }
   assertEquals([new Set(ids).size, ids.slice(0, 3)], [3, ids.slice(3)]);
 });
+
+virtualTest(
+  "a client that has connected during an upgrade pipelines purges after it",
+  async (client, host, store) => {
+    const measureRoundTrips = async () => {
+      const startMs = host.now();
+      await Promise.all(Array.from({ length: 20 }, () => client.queue().purge({ state: "ready" })));
+      return Math.round((host.now() - startMs) / 100);
+    };
+    host.responseDelayMs = 99;
+    store.featureLevel = LEVEL.orderedPurges - 1;
+    assertEquals(await measureRoundTrips(), 20);
+    store.featureLevel = LEVEL.orderedPurges;
+    assertEquals([await measureRoundTrips(), await measureRoundTrips()], [3, 1]);
+  },
+);
+
+virtualTest(
+  "a denied completion asks for an upgrade only while the cluster is too old",
+  async (client, _, store) => {
+    const stop = new AbortController();
+    const errors: unknown[] = [];
+    await client.queue().enqueue("job");
+    await client.queue().listen(async (_message, job) => {
+      store.intercept = ({ type }) =>
+        type === "SubmitRequest" ? createRejection("forbidden", "denied") : undefined;
+      for (store.featureLevel of [LEVEL.outcomes - 1, LEVEL.outcomes]) {
+        await client.atomic().complete(job).commit().catch((error) => errors.push(error.constructor));
+      }
+      store.intercept = undefined;
+      stop.abort();
+    }, { signal: stop.signal });
+    assertEquals(errors, [FailedPreconditionError, ForbiddenError]);
+  },
+);

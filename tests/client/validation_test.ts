@@ -52,6 +52,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     console: [""],
     createSuccessor: null,
     holdWrites: null,
+    holdWritesBelow: null,
     lacksLevel: null,
     describeWait: null,
     recentFailures: null,

@@ -9,7 +9,8 @@
  * load does not time out behind itself. While the write waits for the session window, its **queue deadline**
  * restarts whenever any write is acknowledged (`Writer.acknowledgedMs`). Once it is sent, its **in-flight
  * deadline** restarts only when the oldest pending write is acknowledged (`Writer.progressMs`), or later
- * writes would keep a stuck one from ever timing out.
+ * writes would keep a stuck one from ever timing out. Both also restart whenever the store has put a purge
+ * off, since each such response stands for a batch of work.
  *
  * @module
  */
@@ -437,7 +438,7 @@ export class WriteBarriers {
   /**
    * Adds a barrier and returns the idempotent function that releases it.
    *
-   * @param isNeeded is asked now, and again once the earlier barriers are released
+   * @param isNeeded is asked now, and again when the barrier before it is released, which sends its write
    */
   add(isNeeded = () => true): () => void {
     if (!isNeeded()) return () => {};
@@ -445,9 +446,11 @@ export class WriteBarriers {
     this.#barriers.push(barrier);
     return () => {
       barrier.released = true;
-      for (let first; (first = this.#barriers.first) && (first.released || !first.isNeeded());) {
+      for (let first = this.#barriers.first; first?.released;) {
         for (const send of first.sends) send();
         this.#barriers.shift();
+        first = this.#barriers.first;
+        if (first !== undefined) first.released ||= !first.isNeeded();
       }
     };
   }

@@ -29,6 +29,8 @@ export interface ExpectedCluster {
   uid: string;
   /** The highest feature level that a node has reported. The cluster may have reached a higher one since. */
   featureLevel: number;
+  /** Raising this makes each connection repeat its handshake before its next request, to learn the level. */
+  levelCheckCount: number;
 }
 
 /**
@@ -49,6 +51,7 @@ export class Handshake {
    * again.
    */
   #isUidDue = false;
+  #levelCheckCount = 0;
 
   constructor(cluster: ExpectedCluster, token: TokenSource) {
     this.#cluster = cluster;
@@ -78,11 +81,11 @@ export class Handshake {
   }
 
   /**
-   * Whether the client has learned the cluster's uid on another connection, so that the handshake must be
-   * sent again before the next request.
+   * Whether the client has learned the cluster's uid on another connection, or wants to know its feature
+   * level, so that the handshake must be sent again before the next request.
    */
   get isOutdated(): boolean {
-    return this.#sharedUid !== this.#cluster.uid;
+    return this.#sharedUid !== this.#cluster.uid || this.#levelCheckCount !== this.#cluster.levelCheckCount;
   }
 
   /**
@@ -97,6 +100,7 @@ export class Handshake {
     const { id, uid } = this.#cluster;
     this.#sharedUid = uid;
     this.#isUidDue = false;
+    this.#levelCheckCount = this.#cluster.levelCheckCount;
     appendPacket(unsent, {
       family: "request",
       envelope: { transactionId: HELLO_ID },

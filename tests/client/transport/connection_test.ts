@@ -32,7 +32,7 @@ class Link extends ManualClock implements EventPlatform {
   readonly connection: Connection = new Connection({ host: "a", port: 1 }, {
     platform: this,
     attemptTimeoutMs: 1_000,
-    cluster: { id: "", uid: "", featureLevel: 0 },
+    cluster: { id: "", uid: "", featureLevel: 0, levelCheckCount: 0 },
   });
 
   connect(_host: string, _port: number, callbacks: ConnectCallbacks): () => void {
