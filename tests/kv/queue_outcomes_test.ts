@@ -261,6 +261,18 @@ Deno.test("a transaction completes its job once, and a failed check leaves the j
   assertEquals([await store.drain(), (await store.queue.stats()).completed], ["next", 2]);
 });
 
+Deno.test("a job that has failed by lapsing is pending again if its last worker turns out to be alive", async () => {
+  for (const action of ["extend", "release", "postpone"] as const) {
+    const store = new Store();
+    const { id } = await store.start({}, 10);
+    let job: ClaimedJob | undefined;
+    for (let count = 1; store.pass(10), count < MAX_LAPSES; count++) [job] = await store.claim(1, 10, true);
+    assertEquals(store.readOutcome().state, "failed");
+    await job!.settle(action, 10);
+    assertEquals(store.readOutcome(), { state: "pending", id }, action);
+  }
+});
+
 Deno.test("a lapsed claim fences until the job is claimed again, and completes until it changes or fails", async () => {
   type Event = (store: Store, job: ClaimedJob & { id: string }) => Promise<unknown> | void;
   const lapse: Event = (store) => store.pass(10);
