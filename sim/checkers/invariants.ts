@@ -155,7 +155,19 @@ export const INVARIANTS = {
   },
   "queue-deduplication": {
     source: "drafty",
-    description: "an enqueue is a duplicate exactly if a job holds its deduplication id",
+    description: "an enqueue is a duplicate exactly if a job holds its id, and a replaced job is not retried",
+  },
+  "queue-sweeps": {
+    source: "drafty",
+    description: "a purge waits for no other, and every purge and change of settings ends",
+  },
+  "queue-claims": {
+    source: "drafty",
+    description: "a transaction completes a job once, and no fenced write follows the loss of its claim",
+  },
+  "queue-outcomes": {
+    source: "drafty",
+    description: "an outcome says what has become of its job, so it is not pending once that has ended",
   },
   "monotonic-time": { source: "drafty", description: "elapsed time never decreases" },
   "time-follows-clocks": {

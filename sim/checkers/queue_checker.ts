@@ -14,22 +14,30 @@ import {
   type Consume,
   DUPLICATES,
   type Entry,
+  type JobClaim,
+  NO_JOB_RESULT,
   QUEUE_RESULT,
   type QueueName,
   type QueueResult,
   type Schema,
+  type Settings,
   STORE_COMMANDS,
 } from "../../packraft/mod.ts";
 import { checkQuotaResult, type Store } from "../../src/kv/mod.ts";
 import { LoggedCommand, type WriteResult } from "../../src/state_machine/mod.ts";
 import { formatId, isChecked, type Job, JobsModel } from "./queue_jobs.ts";
 import { LimitsModel } from "./queue_limits.ts";
+import { OutcomesModel } from "./queue_outcomes.ts";
+import { SweepsModel } from "./queue_sweeps.ts";
 
 const decoder = new TextDecoder();
+const TENANT_FULL = { status: "rejected", rejection: "tenantFull" } as const;
 
 export class QueueChecker {
   readonly #jobs = new JobsModel();
   readonly #limits = new LimitsModel();
+  readonly #sweeps = new SweepsModel(this.#jobs);
+  readonly #outcomes = new OutcomesModel(this.#jobs, this.#sweeps);
   readonly #counts = {
     starts: 0,
     heldByLimit: 0,
@@ -39,6 +47,8 @@ export class QueueChecker {
     passedSuspects: 0,
     contestedTurns: 0,
     fullTenants: 0,
+    usedClaims: 0,
+    lostClaims: 0,
   };
   /** By tenant, the versions of its last start, and of its last start by a new claim. */
   readonly #lastStarts = new Map<string, number>();
@@ -46,12 +56,14 @@ export class QueueChecker {
   /** The version of the last entry that has been checked, and of the one that is being checked. */
   #checkedVersion = 0;
   #version = 0;
+  /** Of the state machine after the last step. */
+  #digest = 0;
   /** A violation in an entry's expiries. Thrown there, it would look like a crash of the state machine. */
   #error: unknown;
 
   /** How often the rarer cases have happened, to show that a run has exercised them. */
   get counts() {
-    return { ...this.#counts, ...this.#jobs.counts };
+    return { ...this.#counts, ...this.#jobs.counts, ...this.#sweeps.counts };
   }
 
   /** Lets the checker see a store between an entry's expiries and its command. */
@@ -60,7 +72,8 @@ export class QueueChecker {
     store.machine.apply = (command, context) => {
       const version = store.versionAt(context.index);
       try {
-        if (version > this.#checkedVersion) this.#checkStep(version, store);
+        const hasExpiries = store.machine.digest !== this.#digest;
+        if (version > this.#checkedVersion && hasExpiries) this.#checkStep(version, store);
       } catch (error) {
         this.#error ??= error;
       }
@@ -85,15 +98,19 @@ export class QueueChecker {
 
   #checkStep(version: number, store: Store, executed?: [command: Uint8Array, result: Uint8Array]): void {
     this.#version = version;
+    this.#digest = store.machine.digest;
     this.#limits.elapsedMs = store.time.elapsedMs;
     const jobs = this.#jobs;
     jobs.observe(version, store);
+    this.#sweeps.observe(store);
     // Latest first, so that a job that has overtaken another is reported as such.
     const started = jobs.all.filter(({ before, now }) => now.claim !== 0 && now.claim !== before.claim)
       .reverse();
     for (const job of started) this.#checkStart(job);
     if (executed) this.#onCommand(...executed, started, store);
     jobs.verify();
+    this.#sweeps.verify(store);
+    this.#outcomes.verify(store);
     for (const { tenant, now } of started) {
       this.#lastStarts.set(tenant, version);
       if (now.claim === version) this.#lastTurns.set(tenant, version);
@@ -102,8 +119,16 @@ export class QueueChecker {
 
   #onCommand(command: Uint8Array, result: Uint8Array, started: readonly Job[], store: Store): void {
     if (command[0] !== 0) return;
-    const { atomic, changeMessages, configureQueue, configureTenant, consume, purge, purgeGroup } =
-      STORE_COMMANDS;
+    const {
+      atomic,
+      changeMessages,
+      configureQueue,
+      configureTenant,
+      consume,
+      purge,
+      purgeGroup,
+      retryTenant,
+    } = STORE_COMMANDS;
     const [fields, outcome] = [new ByteReader(command, 2), new ByteReader(result)];
     if (command[1] === atomic.number) return this.#onAtomic(atomic.schema.read(fields), result, store);
     const on = <T extends QueueName>(kind: { number: number; schema: Schema<T> }, act: (each: T) => void) => {
@@ -112,38 +137,101 @@ export class QueueChecker {
       if (isChecked(decoded) && ATOMIC_RESULT.read(outcome).status === "done") act(decoded);
     };
     const jobs = this.#jobs;
-    on(configureQueue, ({ changes }) => this.#limits.configure("", changes));
-    on(configureTenant, ({ tenant, changes }) => this.#limits.configure(decoder.decode(tenant), changes));
+    on(configureQueue, ({ changes }) => {
+      const old = this.#limits.settings;
+      this.#limits.configure("", changes);
+      this.#sweeps.configure(old, this.#limits.settings, store);
+    });
+    on(configureTenant, ({ tenant, changes }) => {
+      this.#limits.configure(decoder.decode(tenant), changes);
+      this.#sweeps.addNames(decoder.decode(tenant));
+    });
     on(consume, (command) => this.#onConsume(command, QUEUE_RESULT.read(outcome), started));
-    on(purge, (command) => jobs.purge(command, QUEUE_RESULT.read(outcome)));
-    on(changeMessages, ({ action }) => jobs.allowDeletion(() => action === "delete"));
+    on(purge, (command) => {
+      const answer = QUEUE_RESULT.read(outcome);
+      this.#sweeps.purge(command, answer, jobs.purge(command, answer), store);
+    });
+    on(changeMessages, ({ action }) => action === "delete" ? jobs.allowDeletion(() => true) : jobs.retry());
+    on(retryTenant, () => jobs.retry());
     on(purgeGroup, ({ group }) => {
       jobs.allowDeletion((job) => job.tenant === "" && job.group === decoder.decode(group));
     });
   }
 
-  #onAtomic({ database, mutations }: Atomic, result: Uint8Array, store: Store): void {
+  #onAtomic(atomic: Atomic, result: Uint8Array, store: Store): void {
+    const { database, mutations } = atomic;
+    const claims = atomic.claims?.filter(({ queue }) => isChecked({ database, queue })) ?? [];
     const enqueues = mutations.filter(({ kind }) => kind === "enqueue").entries()
       .filter(([, { key }]) => isChecked({ database, queue: key })).toArray();
-    if (enqueues.length === 0) return;
-    const outcome = new ByteReader(result);
+    if (claims.length + enqueues.length === 0) return;
     const isFull = isTenantFull(result);
-    if (!isFull && (checkQuotaResult(result) || ATOMIC_RESULT.read(outcome).status !== "done")) return;
+    if (!isFull && checkQuotaResult(result)) return;
+    const reader = new ByteReader(result);
+    const { status, rejection } = isFull ? TENANT_FULL : ATOMIC_RESULT.read(reader);
+    this.#checkClaims(atomic, claims, rejection === "claimLost", store);
+    if (status !== "done" && rejection !== "otherOutcome" && !isFull) return;
     const jobs = this.#jobs;
-    const duplicates = !isFull && outcome.remaining > 0 ? DUPLICATES.read(outcome) : [];
-    const plan = jobs.plan(new Map(enqueues));
-    const added = plan.filter(({ kind }) => kind === "add").map(({ job }) => job);
-    const overflows = Map.groupBy(added, ({ tenant }) => tenant).entries().some(([tenant, { length }]) =>
-      jobs.all.filter((job) => job.tenant === tenant).length + length > this.#limits.findMaxJobs(tenant)
+    const completed = new Map(
+      claims.filter(({ completes }) => completes).map((each) => [jobs.find(each.id)!, each]),
     );
-    if (isFull !== overflows) {
-      jobs.fail(
-        "queue-limits",
-        isFull ? "rejected jobs that their tenant has room for" : "overfilled a tenant",
-      );
+    const existing = [...jobs.all, ...jobs.gone].filter((job) => !completed.has(job));
+    const plan = jobs.plan(new Map(enqueues), existing);
+    const mismatch = plan.some(({ outcome, job }) =>
+      outcome && outcome.key.toHex() !== job.outcome?.key.toHex()
+    );
+    if (mismatch !== (rejection === "otherOutcome")) {
+      jobs.fail("queue-outcomes", `${mismatch ? "accepted" : "rejected"} a duplicate for its outcome key`);
     }
+    if (mismatch) return;
+    const added = plan.filter(({ kind }) => kind === "add").map(({ job }) => job);
+    this.#checkTenantSizes(existing, added, [...completed.keys()], isFull);
+    if (isFull) return;
+    jobs.enqueue(plan, reader.remaining > 0 ? DUPLICATES.read(reader) : [], store);
+    for (const [job, claim] of completed) jobs.complete(job, claim);
+    for (const job of added) {
+      this.#outcomes.add(job);
+      this.#sweeps.addNames(job.tenant, job);
+    }
+  }
+
+  /** Checks that a transaction is rejected exactly if one of its claims is lost, and then writes nothing. */
+  #checkClaims(atomic: Atomic, claims: readonly JobClaim[], isRejected: boolean, store: Store): void {
+    const jobs = this.#jobs;
+    if (claims.length > 0) this.#counts[isRejected ? "lostClaims" : "usedClaims"]++;
+    const lost = claims.find((claim) => jobs.findLoss(claim));
+    if (lost === undefined) {
+      if (isRejected) jobs.fail("queue-claims", "rejected a transaction that has its claims");
+      return;
+    }
+    const hasWritten = atomic.mutations.some(({ key }) =>
+      store.machine.view(atomic.database, key)?.version === this.#version
+    );
+    if (isRejected && !hasWritten) return;
+    const action = lost.completes ? "completes" : "is fenced by";
+    jobs.fail(
+      "queue-claims",
+      `made a write that ${action} job ${formatId(lost.id)}, which ${jobs.findLoss(lost)}`,
+    );
+  }
+
+  /** A job that a transaction completes makes room for one that it adds, even in a tenant that is overfull. */
+  #checkTenantSizes(
+    others: readonly Job[],
+    added: readonly Job[],
+    completed: readonly Job[],
+    isFull: boolean,
+  ): void {
+    const overflows = added.some(({ tenant }) => {
+      const count = (jobs: readonly Job[]) => jobs.filter((job) => job.tenant === tenant).length;
+      return count(added) > count(completed) &&
+        count(others) + count(added) > this.#limits.findMaxJobs(tenant);
+    });
     if (isFull) this.#counts.fullTenants++;
-    else jobs.enqueue(plan, duplicates, store);
+    if (isFull === overflows) return;
+    this.#jobs.fail(
+      "queue-limits",
+      isFull ? "rejected jobs that their tenant has room for" : "overfilled a tenant",
+    );
   }
 
   #checkStart(job: Job): void {
@@ -171,7 +259,8 @@ export class QueueChecker {
   #onConsume(command: Consume, result: QueueResult, started: readonly Job[]): void {
     const jobs = this.#jobs;
     for (const [at, update] of command.updates.entries()) {
-      jobs.update(update, result.lost.includes(at), command.ttlMs);
+      const returned = command.results?.find(({ position }) => position === at) ?? NO_JOB_RESULT;
+      jobs.update(update, result.lost.includes(at), command.ttlMs, returned);
     }
     const claimed = started.filter(({ now }) => now.claim === this.#version);
     if (result.count !== claimed.length) jobs.fail("queue-contents", "started a job that had been deleted");
@@ -180,12 +269,22 @@ export class QueueChecker {
     const isReportable = (job: Job) =>
       job.waitsAsSuspect && this.#allows("") !== "no" &&
       (job.tenant === "" || this.#allows(job.tenant) !== "no");
-    if (result.hasSuspects && !ready.some((job) => isReportable(job) || job.mayStartLate)) {
+    // A suspect keeps its turn until a lower limit has reached its tenant.
+    const outdated = this.#sweeps.outdatedSettings;
+    if (
+      result.hasSuspects &&
+      !ready.some((job) => isReportable(job) || (job.waitsAsSuspect && outdated.length > 0))
+    ) {
       jobs.fail("queue-order", "told its worker to make room for a suspect, but none can start");
     }
     this.#counts.suspectStarts += result.suspects.length;
     if (command.limit === 0 || result.suspects.length > 0) return;
-    const startable = this.#findStartable(ready);
+    const [current, ...others] = [this.#limits.settings, ...outdated].map((each) =>
+      this.#findStartable(ready, each)
+    );
+    const startable = current!.filter((job) =>
+      others.every((each) => each.includes(job)) && !this.#sweeps.mayStartLate(job)
+    );
     const [ordinary, suspects] = [false, true].map((kind) =>
       startable.filter(({ now }) => now.isSuspect === kind)
     ) as [Job[], Job[]];
@@ -232,15 +331,15 @@ export class QueueChecker {
     }
   }
 
-  /** The ready jobs that their groups and tenants certainly let start. */
-  #findStartable(ready: readonly Job[]): Job[] {
-    const { groupConcurrency } = this.#limits;
+  /** The ready jobs that their groups and tenants certainly let start, if the queue has these settings. */
+  #findStartable(ready: readonly Job[], settings: Settings): Job[] {
+    const groupConcurrency = settings.groupConcurrency || 1;
     // Jobs without a group wait in one line for each priority.
     const lines = Map.groupBy(
       ready,
       ({ tenant, group, priority }) => JSON.stringify([tenant, group || priority]),
     );
-    const startable = lines.values().flatMap((line) => {
+    return lines.values().flatMap((line) => {
       const first = line.sort((a, b) => a.place - b.place)[0]!;
       const group = this.#jobs.findGroup(first);
       const isOrdered = group.length > 0 && groupConcurrency === 1;
@@ -248,7 +347,7 @@ export class QueueChecker {
         ? group.some(({ now, hasJoined }) => hasJoined && now.state !== "ready")
         : countClaimed(group) >= groupConcurrency;
       if (isHeld) return (this.#counts.heldByGroup++, []);
-      if (first.tenant !== "" && this.#allows(first.tenant) !== "yes") {
+      if (first.tenant !== "" && this.#allows(first.tenant, settings) !== "yes") {
         return (this.#counts.heldByTenant++, []);
       }
       // A suspect holds back only an ordered group. Without a group, a job's place changes with each retry.
@@ -257,13 +356,12 @@ export class QueueChecker {
         ...first.now.isSuspect && isFirstKnown ? [first] : [],
         ...(isOrdered ? [first] : line).filter(({ waitsAsSuspect }) => !waitsAsSuspect).slice(0, 1),
       ];
-    });
-    return startable.filter(({ mayStartLate }) => !mayStartLate).toArray();
+    }).toArray();
   }
 
   /** @param tenant empty for the whole queue */
-  #allows(tenant: string): ReturnType<LimitsModel["allows"]> {
-    return this.#limits.allows(tenant, this.#countClaimedIn(tenant));
+  #allows(tenant: string, settings?: Settings): ReturnType<LimitsModel["allows"]> {
+    return this.#limits.allows(tenant, this.#countClaimedIn(tenant), settings);
   }
 
   #countClaimedIn(tenant: string): number {
@@ -271,8 +369,15 @@ export class QueueChecker {
   }
 }
 
+/** Whether a transaction was rejected for a reason that only this checker can judge. */
+export function isQueueRejection(result: Uint8Array): boolean {
+  if (isTenantFull(result)) return true;
+  if (checkQuotaResult(result)) return false;
+  return ["claimLost", "otherOutcome"].includes(ATOMIC_RESULT.read(new ByteReader(result)).rejection);
+}
+
 /** Whether a command was rejected because of a tenant's `maxJobs`. */
-export function isTenantFull(result: Uint8Array): boolean {
+function isTenantFull(result: Uint8Array): boolean {
   const response = checkQuotaResult(result);
   return response?.type === "ErrorResponse" && response.reason === "tenantFull";
 }

@@ -16,11 +16,14 @@ import {
   decodeQueueMessage,
   DELIVERIES,
   type Duplicate,
+  type JobClaim,
+  type JobResult,
   KEY_VALUE_PAIR,
   LEVEL,
   MAX_PRIORITY,
   type MessageId,
   type Mutation,
+  type OutcomeKey,
   type Purge,
   QUEUE_MESSAGE,
   type QueueName,
@@ -35,7 +38,7 @@ import { Violation } from "./violation.ts";
 
 /** The name of the queue that is checked. */
 export const CHECKED_QUEUE = "ordered";
-const KEYS = new QueueKeys("", new TextEncoder().encode(CHECKED_QUEUE));
+export const CHECKED_KEYS = new QueueKeys("", new TextEncoder().encode(CHECKED_QUEUE));
 const decoder = new TextDecoder();
 
 /** What the store has for a job. */
@@ -57,6 +60,7 @@ export interface Job {
   readonly group: string;
   readonly priority: number;
   readonly until: "started" | "finished";
+  readonly outcome: OutcomeKey | undefined;
   /** Empty once the job has freed it. */
   deduplicationId: string;
   /** Whether an enqueue with `replace` has added or changed it, from `LEVEL.debouncedRetries`. */
@@ -68,6 +72,8 @@ export interface Job {
   payload: Uint8Array;
   /** The claims that may acknowledge it: the one that holds it, and those that have lapsed. */
   claims: readonly number[];
+  /** The one of those that may fence a write, which is the last to have held it; or 0. */
+  fencingClaim: number;
   /** The elapsed time at which its last claim lapses. */
   claimEndMs: number;
   /** The version at which it last got a delay. */
@@ -78,8 +84,9 @@ export interface Job {
   hasJoined: boolean;
   /** Whether it has become ready as a suspect. It then waits as one, even if a lapse is withdrawn. */
   waitsAsSuspect: boolean;
-  /** Whether a purge that may have released it has not reached it yet. */
-  mayStartLate: boolean;
+  isGone: boolean;
+  /** Once it is completed, its result as JSON text, which is empty for none. */
+  result?: string;
   /** Before and after the current step. */
   before: Stored;
   now: Stored;
@@ -90,11 +97,11 @@ export class JobsModel {
   all: Job[] = [];
   /** The jobs that the store had before this step, and has no longer. */
   gone: Job[] = [];
-  readonly counts = { duplicates: 0, changes: 0, superseded: 0, putBehindDue: 0, purged: 0, slicedPurges: 0 };
+  readonly counts = { duplicates: 0, changes: 0, superseded: 0, putBehindDue: 0, purged: 0 };
+  featureLevel = 0;
   #version = 0;
   #timeMs = 0;
   #elapsedMs = 0;
-  #featureLevel = 0;
   #lastPlace = 0;
 
   /** Starts a step: gives the jobs that are due their places, and reads each job's new state. */
@@ -102,7 +109,7 @@ export class JobsModel {
     this.#version = version;
     this.#timeMs = store.time.timeMs;
     this.#elapsedMs = store.time.elapsedMs;
-    this.#featureLevel = store.configuration?.levels?.length ?? 0;
+    this.featureLevel = store.configuration?.levels?.length ?? 0;
     const due = this.all.filter(({ now }) => now.dueMs <= this.#timeMs);
     due.sort((a, b) => a.now.dueMs - b.now.dueMs || a.delayedAt - b.delayedAt);
     for (const job of due) this.#givePlace(job);
@@ -110,10 +117,10 @@ export class JobsModel {
     this.all = this.all.filter((job) => {
       const found = findMessage(store, job.id);
       job.before = job.now;
+      job.isGone = found === undefined;
       if (found === undefined) return void this.gone.push(job);
       job.now = found;
       job.waitsAsSuspect = found.state === "ready" && (job.waitsAsSuspect || found.isSuspect);
-      job.mayStartLate &&= found.state === "ready";
       return true;
     });
   }
@@ -147,8 +154,10 @@ export class JobsModel {
     }
     if (now.claim > 0) {
       job.hasStarted = true;
+      job.fencingClaim = now.claim;
       if (!job.claims.includes(now.claim)) job.claims = [...job.claims, now.claim];
     }
+    if (now.state === "failed") job.fencingClaim = 0;
     const freesId = now.claim > 0 && job.until === "started" && !job.isDebounced;
     if (freesId || now.state === "failed") job.deduplicationId = "";
   }
@@ -160,12 +169,36 @@ export class JobsModel {
   }
 
   /** Follows a worker's update. `isLost` is the store's answer. */
-  update({ action, id, claim }: ClaimUpdate, isLost: boolean, ttlMs: number): void {
+  update({ action, id, claim }: ClaimUpdate, isLost: boolean, ttlMs: number, result: JobResult): void {
     const job = this.find(id);
     if (!job?.claims.includes(claim) || (isLost && !action.startsWith("release"))) return;
     if (action === "extend") return void (job.claimEndMs = this.#elapsedMs + ttlMs);
     job.claims = job.claims.filter((each) => each !== claim);
-    if (!isLost && (action === "acknowledge" || job.isSuperseded)) this.allowDeletion((each) => each === job);
+    if (job.fencingClaim === claim) job.fencingClaim = 0;
+    if (action === "acknowledge") this.complete(job, result);
+    else if (!isLost && job.isSuperseded) this.allowDeletion((each) => each === job);
+  }
+
+  /** Why a transaction may not rely on a claim, or undefined if it may. */
+  findLoss({ id, claim, completes }: JobClaim): string | undefined {
+    const job = this.find(id);
+    if (job === undefined) return "has ended";
+    if (job.before.state === "failed") return "has failed";
+    const isValid = completes ? job.claims.includes(claim) : job.fencingClaim === claim;
+    return isValid ? undefined : `no longer has the claim ${claim}`;
+  }
+
+  complete(job: Job, { json }: JobResult): void {
+    if (!job.isGone) this.fail("queue-claims", `completed job ${formatId(job.id)}, but kept it`);
+    job.result ??= decoder.decode(json);
+    this.allowDeletion((each) => each === job);
+  }
+
+  /** Follows an operator's retry, after which no earlier claim counts. */
+  retry(): void {
+    for (const job of this.all) {
+      if (job.before.state === "failed" && job.now.state !== "failed") job.claims = [];
+    }
   }
 
   fail(invariant: InvariantName, problem: string): never {
@@ -182,28 +215,30 @@ export class JobsModel {
     this.gone = this.gone.filter((job) => !isAllowed(job));
   }
 
-  /** Checks that a purge has deleted all that it covers, however little of that it has freed. */
-  purge(command: Purge, { count, remaining }: QueueResult): void {
-    const [tenant, group] = [decoder.decode(command.tenant), decoder.decode(command.group)];
-    const isInScope = (job: Job) =>
-      group === "" ? tenant === "" || job.tenant === tenant : job.tenant === tenant && job.group === group;
+  /** Checks that a purge has deleted all that it covers, however little it has freed. Returns those jobs. */
+  purge(command: Purge, { count }: QueueResult): Job[] {
     const isCovered = (state: QueueState) => command.state === "any" || command.state === state;
-    const spared = this.all.find((job) => isInScope(job) && isCovered(job.now.state));
+    const spared = this.all.find((job) => isInScope(job, command) && isCovered(job.now.state));
     if (spared) this.fail("queue-contents", `spared job ${formatId(spared.id)} in a purge`);
     if (count !== this.gone.length) {
       this.fail("queue-contents", `purged ${this.gone.length} jobs, but reported ${count}`);
     }
+    const purged = this.gone;
     // A purge of the ready jobs first makes those ready that are due.
     this.allowDeletion((job) =>
-      isInScope(job) && (isCovered(job.now.state) || (job.now.state === "delayed" && isCovered("ready")))
+      isInScope(job, command) &&
+      (isCovered(job.now.state) || (job.now.state === "delayed" && isCovered("ready")))
     );
-    for (const job of this.all) job.mayStartLate = remaining > 0 && (job.mayStartLate || isInScope(job));
     this.counts.purged += count;
-    if (remaining > 0) this.counts.slicedPurges++;
+    return purged;
   }
 
-  /** For each enqueue of a transaction, the job that it adds, or else the one that it duplicates or changes. */
-  plan(enqueues: ReadonlyMap<number, Mutation>): Enqueue[] {
+  /**
+   * For each enqueue of a transaction, the job that it adds, or else the one that it duplicates or changes.
+   *
+   * @param existing the jobs before the transaction, without those that it completes
+   */
+  plan(enqueues: ReadonlyMap<number, Mutation>, existing: readonly Job[]): Enqueue[] {
     const plan: Enqueue[] = [];
     for (const [position, { value, ttlMs }] of enqueues) {
       const { controls, replacement, value: payload, encoding } = decodeQueueMessage(value)!;
@@ -218,7 +253,7 @@ export class JobsModel {
           ? formatId(job.id) === formatId(target)
           : deduplicationId !== "" && job.deduplicationId === deduplicationId && job.tenant === tenant;
       const holder = plan.find(({ job, kind }) => kind === "add" && isOriginal(job))?.job ??
-        this.all.find(isOriginal) ?? this.gone.find(isOriginal);
+        existing.find(isOriginal);
       // A debounced job that has started keeps its id only against the enqueues that would replace it.
       const yields = holder?.hasStarted && holder.until === "started" && !replacement &&
         !plan.some(({ job, kind }) => job === holder && kind === "replace");
@@ -226,6 +261,7 @@ export class JobsModel {
         position,
         payload: payload.slice(),
         delayMs: ttlMs,
+        outcome: controls?.outcome && { ...controls.outcome, key: controls.outcome.key.slice() },
         replaces: !!replacement && !target,
       };
       // All payloads of the workload have one encoding.
@@ -242,6 +278,7 @@ export class JobsModel {
           group,
           priority: MAX_PRIORITY - (controls?.rank ?? MAX_PRIORITY),
           until: controls?.until ?? "finished",
+          outcome: common.outcome,
           deduplicationId,
         };
         plan.push({ ...common, kind: "add", job, ...holder && { oldHolder: holder } });
@@ -263,8 +300,8 @@ export class JobsModel {
     for (const { kind, job, payload, delayMs, replaces, oldHolder } of plan) {
       if (kind !== "add") this.counts[kind === "duplicate" ? "duplicates" : "changes"]++;
       if (kind === "duplicate") continue;
-      Object.assign(job, { payload, claims: [] });
-      const debounces = replaces && this.#featureLevel >= LEVEL.debouncedRetries;
+      Object.assign(job, { payload, claims: [], fencingClaim: 0 });
+      const debounces = replaces && this.featureLevel >= LEVEL.debouncedRetries;
       if (debounces) Object.assign(job, { isDebounced: true, hasStarted: false });
       if (oldHolder) Object.assign(oldHolder, { deduplicationId: "", isSuperseded: debounces });
       if (oldHolder && debounces) this.counts.superseded++;
@@ -308,6 +345,7 @@ export interface Enqueue {
   readonly position: number;
   readonly payload: Uint8Array;
   readonly delayMs: number;
+  readonly outcome: OutcomeKey | undefined;
   /** Whether it has the option `replace`. */
   readonly replaces: boolean;
   /** The job that has started, and from which a new one takes its deduplication id. */
@@ -328,18 +366,24 @@ const NEW_JOB = {
   hasStarted: false,
   isSuperseded: false,
   claims: [],
+  fencingClaim: 0,
   claimEndMs: 0,
   delayedAt: 0,
   place: Infinity,
   hasJoined: false,
   waitsAsSuspect: false,
-  mayStartLate: false,
+  isGone: false,
   before: UNSTORED,
   now: UNSTORED,
 };
 
+export function isInScope(job: Job, purge: Purge): boolean {
+  const [tenant, group] = [decoder.decode(purge.tenant), decoder.decode(purge.group)];
+  return group === "" ? tenant === "" || job.tenant === tenant : job.tenant === tenant && job.group === group;
+}
+
 export function isChecked({ database, queue }: QueueName): boolean {
-  return database === KEYS.database && compareBytes(queue, KEYS.queue) === 0;
+  return database === CHECKED_KEYS.database && compareBytes(queue, CHECKED_KEYS.queue) === 0;
 }
 
 /** Looks up a message of the checked queue. */
@@ -347,11 +391,11 @@ export function findMessage(store: Store, id: MessageId): Stored | undefined {
   const { number, schema } = STORE_QUERIES.queueMessage;
   const query = new ByteWriter(64);
   query.raw(Uint8Array.of(0, number));
-  schema.write(query, { database: KEYS.database, queue: KEYS.queue, id });
+  schema.write(query, { database: CHECKED_KEYS.database, queue: CHECKED_KEYS.queue, id });
   const [found] = store.machine.query(query.finish());
   if (found === undefined) return undefined;
   const { key, value } = KEY_VALUE_PAIR.read(new ByteReader(found));
-  const { section, order } = KEYS.parseLocation(key)!;
+  const { section, order } = CHECKED_KEYS.parseLocation(key)!;
   const reader = new ByteReader(value);
   const { attempts, lapsedClaims } = DELIVERIES.read(reader);
   return {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DEFAULT_SETTINGS, type SettingChange } from "../../packraft/mod.ts";
+import { DEFAULT_SETTINGS, type SettingChange, type Settings } from "../../packraft/mod.ts";
 
 /** The store may count a start for a little longer than its window, but never this many times as long. */
 const WINDOW_MARGIN = 1.25;
@@ -21,6 +21,11 @@ export class LimitsModel {
   elapsedMs = 0;
   /** By tenant. The empty name is the whole queue, since the jobs without a tenant have no limits. */
   readonly #scopes = new Map<string, Scope>();
+
+  /** A copy of the queue's settings. */
+  get settings(): Settings {
+    return { ...this.#open("").settings };
+  }
 
   get groupConcurrency(): number {
     return this.#open("").settings.groupConcurrency || 1;
@@ -60,9 +65,11 @@ export class LimitsModel {
   /**
    * Whether the queue or a tenant lets one more job start: "maybe" if that depends on starts that the store
    * is free to count or to forget.
+   *
+   * @param queue settings to assume for the queue instead of its own
    */
-  allows(tenant: string, claimedCount: number): "yes" | "maybe" | "no" {
-    const { concurrency, max, windowMs } = this.#findLimits(tenant);
+  allows(tenant: string, claimedCount: number, queue?: Settings): "yes" | "maybe" | "no" {
+    const { concurrency, max, windowMs } = this.#findLimits(tenant, queue);
     const { startsMs, oldStartCount, pausedUntilMs } = this.#open(tenant);
     if (pausedUntilMs > this.elapsedMs || claimedCount >= concurrency) return "no";
     if (this.#countRecent(startsMs.slice(oldStartCount), windowMs) >= max) return "no";
@@ -73,8 +80,11 @@ export class LimitsModel {
     return startsMs.length - 1 - startsMs.findLastIndex((atMs) => atMs <= this.elapsedMs - windowMs);
   }
 
-  #findLimits(tenant: string): { concurrency: number; max: number; windowMs: number } {
-    const [queue, own] = [this.#open("").settings, this.#open(tenant).settings];
+  #findLimits(
+    tenant: string,
+    queue: Settings = this.#open("").settings,
+  ): { concurrency: number; max: number; windowMs: number } {
+    const own = this.#open(tenant).settings;
     const rate = own.tenantRateMax > 0 ? own : queue;
     const [concurrency, max, windowMs] = tenant === ""
       ? [queue.concurrency, queue.rateMax, queue.rateWindowMs]

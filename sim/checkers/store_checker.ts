@@ -36,7 +36,7 @@ import {
 } from "./store_model.ts";
 import { formatChanges, formatEntries, formatOutcome } from "./store_format.ts";
 import { LeaseChecker } from "./lease_checker.ts";
-import { isTenantFull } from "./queue_checker.ts";
+import { isQueueRejection } from "./queue_checker.ts";
 import { Violation } from "./violation.ts";
 
 /** The model's state after an entry. */
@@ -118,8 +118,8 @@ export class StoreChecker {
   }
 
   #checkResult(entry: Entry, result: Uint8Array): void {
-    if (isTenantFull(result)) return; // `QueueChecker` knows the tenants' limits
     const { command } = new LoggedCommand(entry);
+    if (command[0] === 0 && command[1] === STORE_COMMANDS.atomic.number && isQueueRejection(result)) return;
     const voters = this.#members?.filter(({ role }) => role === "voter") ?? [];
     const quotaBytes = Math.min(...voters.map(({ id }) => this.#quotaBytes.get(id) ?? Infinity));
     const expected = this.#model.withinQuota(quotaBytes, () => applyToModel(this.#model, command));

@@ -12,6 +12,7 @@ import {
   FEATURE_LEVELS,
   HISTORY_PAGE,
   type HistoryPage,
+  type MessageId,
   type Mutation,
   MUTATION_DEFAULTS,
   READ_RESULT,
@@ -104,6 +105,16 @@ export class StoreSteps {
     this.#log(`requests: ${description}`);
     this.#client.submit(encodeOperation(number, schema, fields), () => isDone = true);
     return () => isDone;
+  }
+
+  /** Sends the commands that `start` starts in one write, so that no time passes between their entries. */
+  together(start: () => void): void {
+    this.#client.batch(start);
+  }
+
+  /** The claim that holds a job in a node's store, or 0. */
+  findClaim(node: NodeId, id: MessageId): number {
+    return findMessage(this.#world.host(node).replica!.store, id)?.claim ?? 0;
   }
 
   /** Whether a node has applied part of a command. */

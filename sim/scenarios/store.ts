@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SettingChange } from "../../packraft/mod.ts";
+import { type ClaimUpdate, type MessageId, NO_JOB_RESULT, type SettingChange } from "../../packraft/mod.ts";
 import { encodeTenant, type EnqueueOptions } from "../../src/calls/mod.ts";
 import type { ScenarioContext } from "../dsl/context.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -12,19 +12,51 @@ import { scenario } from "../dsl/scenario.ts";
 import { setMutation } from "../dsl/store_steps.ts";
 import { SERVICE_SCENARIOS } from "../etcd/scenarios.ts";
 import { SLICED_SCENARIOS } from "../etcd/sliced_scenarios.ts";
-import { createJob, QUEUE } from "../workload/queue_client.ts";
+import {
+  createJob,
+  CROWD_GROUPS,
+  EFFECT,
+  FLOOD_JOBS,
+  OUTCOME_KEYS,
+  QUEUE,
+} from "../workload/queue_client.ts";
+
+const CONSUME = {
+  ...QUEUE,
+  updates: [],
+  limit: 0,
+  acceptsSuspect: false,
+  ttlMs: 60_000,
+  consumer: 0,
+  idleMs: 0,
+  idleVersion: 0,
+};
 
 function createQueueSteps(c: ScenarioContext) {
   return {
-    enqueue(description: string, ...jobs: EnqueueOptions[]): void {
+    /** Returns the id of the first job. */
+    enqueue(description: string, ...jobs: EnqueueOptions[]): MessageId {
       const mutations = jobs.map((job) => createJob(job));
-      c.store.submit(description, "atomic", { database: "", checks: [], mutations });
+      const version = c.store.submit(description, "atomic", { database: "", checks: [], mutations });
+      return { version, position: 0 };
     },
     claim(limit = 5): void {
-      const fields = { updates: [], limit, acceptsSuspect: false, ttlMs: 60_000 };
-      const idle = { consumer: 0, idleMs: 0, idleVersion: 0 };
-      c.store.start(`claim up to ${limit} jobs`, "consume", { ...QUEUE, ...fields, ...idle });
+      c.store.start(`claim up to ${limit} jobs`, "consume", { ...CONSUME, limit });
       c.advance(1_200);
+    },
+    /** Claims the next job, which is `id`, and returns the claim. */
+    claimOne(id: MessageId, ttlMs = CONSUME.ttlMs): number {
+      const isDone = c.store.start(`claim a job for ${ttlMs} ms`, "consume", { ...CONSUME, limit: 1, ttlMs });
+      c.until("the job is claimed", isDone);
+      return c.store.findClaim(c.leader, id);
+    },
+    update(update: Omit<ClaimUpdate, "error">): void {
+      const description = `${update.action} the job with the claim ${update.claim}`;
+      c.store.submit(description, "consume", { ...CONSUME, updates: [{ ...update, error: "" }] });
+    },
+    startPurge(tenant: string): void {
+      const scope = { ...QUEUE, tenant: encodeTenant(tenant), group: new Uint8Array() };
+      c.store.start(`purge tenant "${tenant}"`, "purge", { ...scope, state: "any" });
     },
   };
 }
@@ -219,6 +251,81 @@ export const STORE_SCENARIOS = [
     configure('pause tenant "b" for 2 s', "b", { name: "pauseMs", value: 2_000 });
     configure('pause tenant "b" for 0.1 s', "b", { name: "pauseMs", value: 100 });
     for (let count = 0; count < 3; count++) claim();
+  }),
+
+  scenario("queue-sweeps", {
+    nodes: 3,
+    description:
+      "a small purge does not wait for a large one, and frequent changes of settings reach every group",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    const { enqueue, claim, startPurge } = createQueueSteps(c);
+    c.advance(1_000); // for the feature level to be raised
+    const crowd = Array.from({ length: 2 * FLOOD_JOBS }, (_, at) => `${at % CROWD_GROUPS}`)
+      .map((group) => ({ tenant: "a", group, delayMs: 60_000 }));
+    enqueue(`enqueue delayed jobs in ${CROWD_GROUPS} groups of tenant "a"`, ...crowd.slice(FLOOD_JOBS));
+    enqueue("enqueue as many again", ...crowd.slice(0, FLOOD_JOBS));
+    enqueue('enqueue 2 jobs in one group of tenant "b"', ...Array(2).fill({ tenant: "b", group: "g" }));
+    claim();
+    c.store.together(() => {
+      for (const value of [2, 3, 2]) {
+        const changes = [{ name: "groupConcurrency", value }] as const;
+        c.store.start(`allow ${value} jobs of a group at a time`, "configureQueue", { ...QUEUE, changes });
+      }
+      c.store.start("claim a job", "consume", { ...CONSUME, limit: 1 });
+    });
+    c.advance(100);
+    c.store.together(() => ["a", "b"].forEach(startPurge));
+    c.advance(100);
+  }),
+
+  scenario("queue-debounce", {
+    nodes: 3,
+    description: "a debounced job that fails is not retried once it has a successor",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    const { enqueue, claimOne, update } = createQueueSteps(c);
+    const debounced = { deduplication: { id: "x", until: "started", replace: true } } as const;
+    c.advance(1_000); // for the feature level to be raised
+    const id = enqueue("enqueue a debounced job", debounced);
+    const claim = claimOne(id);
+    enqueue("enqueue its successor", debounced);
+    update({ action: "fail", id, claim });
+  }),
+
+  scenario("queue-outcomes", {
+    nodes: 3,
+    description: "a lost claim neither fences a write nor completes its job again, and a purge cancels a job",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    const { enqueue, claimOne, startPurge } = createQueueSteps(c);
+    const [first, second] = OUTCOME_KEYS.map((key) => ({ tenant: "a", outcome: { key, ttlMs: 60_000 } }));
+    c.advance(1_000); // for the feature level to be raised
+    const id = enqueue("enqueue a job with an outcome", first!);
+    const write = (claim: number, completes: boolean) =>
+      c.store.submit(
+        `write, ${completes ? "completing the job with" : "fenced by"} the claim ${claim}`,
+        "atomic",
+        {
+          database: "",
+          checks: [],
+          mutations: [EFFECT],
+          claims: [{ queue: QUEUE.queue, id, claim, completes, ...NO_JOB_RESULT }],
+        },
+      );
+    const lapsed = claimOne(id, 100);
+    c.advance(500);
+    write(lapsed, false);
+    const held = claimOne(id);
+    write(lapsed, false);
+    write(held, true);
+    write(lapsed, true);
+    enqueue("enqueue another job with an outcome", second!);
+    startPurge("a");
+    c.advance(100);
   }),
 
   scenario("watch-resumes", {

@@ -10,9 +10,11 @@ import {
   type ClaimUpdate,
   computePayloadChecksum,
   decodeQueueMessage,
+  type JobResult,
   KEY_VALUE_PAIR,
   type MessageId,
   type Mutation,
+  MUTATION_DEFAULTS,
   type SettingChange,
   STORE_COMMANDS,
   type StoreCommands,
@@ -38,11 +40,20 @@ const MAX_PAYLOAD = 1_000_000;
 export const FLOOD_JOBS = 600;
 /** The share of the clients that cause a flood. It is low because each of its jobs is checked at every entry. */
 const FLOOD_CHANCE = 0.05;
+/** More groups than a change of settings reaches in its own entry (64). */
+export const CROWD_GROUPS = 100;
+const CROWD_CHANCE = 0.1;
+/** There are few, so that later jobs take them over. */
+export const OUTCOME_KEYS = Array.from({ length: 12 }, (_, at) => `outcome-${at}`);
+const EMPTY: Uint8Array = new Uint8Array();
 const THINK_MS = 60;
 const ACTIONS: readonly ClaimUpdate["action"][] = [
   ...Array(6).fill("acknowledge"),
   ...["extend", "extend", "fail", "fail", "failPermanently", "postpone", "release", "releaseToFront"],
 ];
+
+type Sender = Pick<SimClient, "id" | "submit" | "batch">;
+type Claim = Pick<ClaimUpdate, "id" | "claim">;
 
 /**
  * An enqueue to the checked queue, of a job that is retried once.
@@ -58,32 +69,42 @@ export function createJob(
   return createEnqueue("", CHECKED_QUEUE, payload, { backoffScheduleMs: [200], ...options }, target);
 }
 
+/** A write for a transaction that needs a claim. */
+export const EFFECT: Mutation = { ...MUTATION_DEFAULTS, kind: "set", key: encoder.encode("effect") };
+
 export class QueueClient {
   readonly #events: EventQueue;
-  readonly #client: SimClient;
+  readonly #client: Sender;
   readonly #random: Random;
   /** The claims that it has not settled, some of which have lapsed. */
-  readonly #claims: Pick<ClaimUpdate, "id" | "claim">[] = [];
+  #claims: Claim[] = [];
+  /** The last few that it has settled. */
+  #settledClaims: Claim[] = [{ id: { version: 1, position: 0 }, claim: 1 }];
   /** The last few jobs that it has enqueued or claimed. */
   #ids: MessageId[] = [{ version: 1, position: 0 }];
   /** Of the payloads with which it has enqueued those jobs. A change makes one outdated. */
   readonly #checksums = new WeakMap<MessageId, number>();
-  readonly #floodSteps: (() => void)[];
-  #actionsBeforeFlood: number;
+  /** Planned actions, which follow each other without a pause. */
+  readonly #script: (() => void)[];
+  #actionsBeforeScript: number;
+  #inFlight = 0;
   #isStopped = false;
 
-  constructor(events: EventQueue, client: SimClient, random: Random) {
+  constructor(events: EventQueue, client: Sender, random: Random) {
     this.#events = events;
     this.#client = client;
     this.#random = random;
-    this.#floodSteps = random.chance(FLOOD_CHANCE) ? this.#planFlood() : [];
-    this.#actionsBeforeFlood = 10 + random.below(30);
+    this.#script = [
+      ...random.chance(CROWD_CHANCE) ? this.#planCrowd() : [],
+      ...random.chance(FLOOD_CHANCE) ? this.#planFlood() : [],
+    ];
+    this.#actionsBeforeScript = 10 + random.below(30);
   }
 
   start(): void {
-    const isFlooding = this.#floodSteps.length > 0 && this.#actionsBeforeFlood < 0;
+    const isScripted = this.#script.length > 0 && this.#actionsBeforeScript < 0;
     this.#events.after(
-      isFlooding ? 0 : this.#random.between(0, 2 * THINK_MS),
+      isScripted ? 0 : this.#random.between(0, 2 * THINK_MS),
       () => this.#isStopped || this.#act(),
     );
   }
@@ -97,11 +118,12 @@ export class QueueClient {
     const roll = random.next();
     const tenant = encoder.encode(random.pick(TENANTS));
     const group = encoder.encode(random.pick(GROUPS));
-    if (this.#floodSteps.length > 0 && --this.#actionsBeforeFlood < 0) this.#floodSteps.shift()!();
+    if (this.#script.length > 0 && --this.#actionsBeforeScript < 0) this.#client.batch(this.#script.shift()!);
     else if (roll < 0.23) this.#enqueue(Array.from({ length: 1 + random.below(3) }, () => this.#randomJob()));
     else if (roll < 0.27) {
       this.#enqueue([createJob({}, random.below(MAX_PAYLOAD), this.#pickTarget(roll < 0.25))]);
-    } else if (roll < 0.85) this.#consume();
+    } else if (roll < 0.37 && this.#claims.length > 0) this.#useClaim();
+    else if (roll < 0.85) this.#consume();
     else if (roll < 0.95) this.#configure(tenant);
     else if (roll < 0.97) {
       const action = random.pick(["retry", "delete"] as const);
@@ -123,6 +145,26 @@ export class QueueClient {
     this.#submit("atomic", { database: "", checks: [], mutations });
   }
 
+  /** Completes a job in a transaction, or fences a write with it, perhaps after it has settled the job. */
+  #useClaim(): void {
+    const random = this.#random;
+    const claim = random.pick(random.chance(0.3) ? this.#settledClaims : this.#claims);
+    const completes = random.chance(0.5);
+    const claims = [{ ...claim, queue: QUEUE.queue, completes, ...this.#randomResult() }];
+    if (completes) this.#settle(claim);
+    const mutations = [EFFECT, ...random.chance(0.4) ? [this.#randomJob()] : []];
+    this.#submit("atomic", { database: "", checks: [], mutations, claims });
+  }
+
+  #settle(claim: Claim): void {
+    this.#claims = this.#claims.filter((each) => each !== claim);
+    this.#settledClaims = [claim, ...this.#settledClaims.slice(0, 3)];
+  }
+
+  #randomResult(): JobResult {
+    return { json: encoder.encode(this.#random.pick(["", `${this.#random.below(MAX_PAYLOAD)}`])), error: "" };
+  }
+
   #randomJob(options?: EnqueueOptions): Mutation {
     const random = this.#random;
     const until = random.pick(DEDUPLICATION_ENDS);
@@ -133,6 +175,9 @@ export class QueueClient {
       priority: random.pick([0, 0, 0, 1, -1]),
       deduplication: random.chance(0.4) ? { id: random.pick(["x", "y"]), until, replace } : undefined,
       delayMs: random.pick([0, 0, 0, 300]),
+      outcome: random.chance(0.25)
+        ? { key: random.pick(OUTCOME_KEYS), ttlMs: random.pick([300, 60_000]) }
+        : undefined,
       ...options,
     }, random.below(MAX_PAYLOAD));
   }
@@ -146,13 +191,49 @@ export class QueueClient {
     const scope = { tenant: random.pick(TENANTS) || undefined, deduplication: undefined, delayMs: 1 };
     const tenant = encoder.encode(random.chance(0.5) ? scope.tenant : "");
     const state = random.pick(["any", "ready"] as const);
-    const purge = () => this.#submit("purge", { ...QUEUE, tenant, group: new Uint8Array(), state });
+    const purge = () => this.#submit("purge", { ...QUEUE, tenant, group: EMPTY, state });
+    const other = encoder.encode(scope.tenant === "t" ? "s" : "t");
     return [
       () => this.#enqueue(Array.from({ length: FLOOD_JOBS }, () => this.#randomJob(scope))),
       () => this.#enqueue(GROUPS.map(() => this.#randomJob({ ...scope, delayMs: 0 }))),
-      purge,
+      () => {
+        purge();
+        this.#submit("purge", {
+          ...QUEUE,
+          tenant: other,
+          group: EMPTY,
+          state: random.pick(["any", "claimed"] as const),
+        });
+        this.#consume();
+      },
       () => random.chance(0.5) ? this.#consume() : this.#enqueue([this.#randomJob(), this.#randomJob()]),
       purge, // in case the first was lost
+    ];
+  }
+
+  /**
+   * The steps with which the settings change again before they have reached every group. The crowd's tenant is
+   * visited before "s" and "t".
+   */
+  #planCrowd(): (() => void)[] {
+    const configure = (name: SettingChange["name"], value: number) =>
+      this.#submit("configureQueue", { ...QUEUE, changes: [{ name, value }] });
+    const crowd = Array.from(
+      { length: CROWD_GROUPS },
+      (_, at) => createJob({ tenant: "m", group: `${at}`, delayMs: 60_000 }),
+    );
+    const pair = Array(2).fill(createJob({ tenant: "t", group: "b", priority: 2 }));
+    return [
+      () => configure("tenantMaxJobs", 0),
+      () => configure("groupConcurrency", 0),
+      () => this.#enqueue([...crowd, ...pair]),
+      () => this.#consume(),
+      () => {
+        configure("groupConcurrency", 2);
+        for (let count = this.#random.below(4); count > 0; count--) configure("tenantMaxJobs", 1_000 + count);
+        this.#consume();
+      },
+      () => this.#submit("purge", { ...QUEUE, tenant: encoder.encode("m"), group: EMPTY, state: "any" }),
     ];
   }
 
@@ -180,18 +261,19 @@ export class QueueClient {
 
   #consume(): void {
     const random = this.#random;
-    const updates = this.#claims.splice(random.below(this.#claims.length || 1), 1)
-      .map((claim) => ({ ...claim, action: random.pick(ACTIONS), error: "" }))
-      .map((update) => update.action === "postpone" ? { ...update, delayMs: 200 } : update);
-    this.#claims.push(
-      ...updates.filter(({ action }) => action === "extend").map(({ id, claim }) => ({ id, claim })),
-    );
+    const updates = (this.#claims.length > 0 ? [random.pick(this.#claims)] : []).map((claim): ClaimUpdate => {
+      const action = random.pick(ACTIONS);
+      if (action !== "extend") this.#settle(claim);
+      return { ...claim, action, error: "", ...action === "postpone" && { delayMs: 200 } };
+    });
+    const hasResult = updates[0]?.action === "acknowledge" && random.chance(0.5);
     const idle = { consumer: this.#client.id, idleMs: 0, idleVersion: 0 };
     const limit = random.below(this.#claims.length > 2 ? 1 : 4);
     this.#submit("consume", {
       ...QUEUE,
       ...idle,
       updates,
+      results: hasResult ? [{ position: 0, ...this.#randomResult() }] : [],
       limit,
       acceptsSuspect: random.chance(0.3),
       ttlMs: random.pick([100, 2_000]),
@@ -200,10 +282,11 @@ export class QueueClient {
 
   #submit<Name extends keyof StoreCommands>(name: Name, fields: StoreCommands[Name]): void {
     const { number, schema } = STORE_COMMANDS[name];
+    this.#inFlight++;
     this.#client.submit(encodeOperation(number, schema, fields), (response) => {
-      this.start();
+      if (--this.#inFlight === 0) this.start();
       if (response === "unknown") return;
-      if (response.type === "SubmitResponse" && "mutations" in fields) {
+      if (response.type === "SubmitResponse" && "mutations" in fields && fields.mutations[0] !== EFFECT) {
         const id = { version: response.index, position: 0 };
         this.#ids = [id, ...this.#ids.slice(0, 3)];
         this.#checksums.set(id, computePayloadChecksum(decodeQueueMessage(fields.mutations[0]!.value)!));

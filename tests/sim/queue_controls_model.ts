@@ -9,9 +9,17 @@ import { pause, type Queue, RetryLaterError } from "../../src/client/mod.ts";
 import { CHECKED_QUEUE } from "../../sim/checkers/queue_jobs.ts";
 import type { Mutant } from "../../sim/mutant.ts";
 import { Random } from "../../sim/platform/mod.ts";
-import { FLOOD_JOBS } from "../../sim/workload/queue_client.ts";
+import { CROWD_GROUPS, FLOOD_JOBS } from "../../sim/workload/queue_client.ts";
 import type { World } from "../../sim/world.ts";
-import { Application, createQueueWorld, type Faults, FAULTS_MS, finishRun, TTL_MS } from "./queue_world.ts";
+import {
+  Application,
+  createQueueWorld,
+  DRAIN_LIMIT_MS,
+  type Faults,
+  FAULTS_MS,
+  finishRun,
+  TTL_MS,
+} from "./queue_world.ts";
 
 const SMALL_TENANT = "small";
 const FLOODED_TENANT = "flooded";
@@ -195,7 +203,10 @@ class ControlsRun {
     });
   }
 
-  /** Has more jobs fall due, and then purges more, than the store handles in one entry. */
+  /**
+   * Has more jobs fall due, changes the settings of more tenants, and then purges more jobs than the store
+   * handles in one entry.
+   */
   async #flood({ client, platform }: Application): Promise<void> {
     const queue = client.queue<number>(CHECKED_QUEUE);
     this.#hasFlooded = true;
@@ -211,7 +222,13 @@ class ControlsRun {
       enqueues.push(queue.enqueue(FILLER, options));
     }
     await Promise.all(enqueues);
-    await this.#purge(queue, this.#random.chance(0.5) ? FLOODED_TENANT : undefined);
+    const guests = Array.from({ length: CROWD_GROUPS }, (_, at) => `guest-${at}`);
+    await Promise.all([
+      ...guests.map((tenant) => queue.enqueue(FILLER, { tenant, delayMs: DRAIN_LIMIT_MS })),
+      ...[1_000, 2_000, null].map((tenantMaxJobs) => queue.configure({ tenantMaxJobs })),
+      this.#purge(queue, this.#random.chance(0.5) ? FLOODED_TENANT : undefined),
+      ...guests.map((tenant) => queue.tenant(tenant).purge()),
+    ]);
   }
 
   /** Changes the settings. The last limits stay, so that the queue has to drain under them. */
