@@ -10,6 +10,7 @@ import {
   type ClaimUpdate,
   computePayloadChecksum,
   decodeQueueMessage,
+  DEFAULT_SETTINGS,
   type JobResult,
   KEY_VALUE_PAIR,
   type MessageId,
@@ -46,6 +47,7 @@ const CROWD_CHANCE = 0.1;
 /** There are few, so that later jobs take them over. */
 export const OUTCOME_KEYS = Array.from({ length: 12 }, (_, at) => `outcome-${at}`);
 const EMPTY: Uint8Array = new Uint8Array();
+const NO_SETTINGS = Object.keys(DEFAULT_SETTINGS).map((name) => ({ name, value: 0 }) as SettingChange);
 const THINK_MS = 60;
 const ACTIONS: readonly ClaimUpdate["action"][] = [
   ...Array(6).fill("acknowledge"),
@@ -224,14 +226,13 @@ export class QueueClient {
     );
     const pair = Array(2).fill(createJob({ tenant: "t", group: "b", priority: 2 }));
     return [
-      () => configure("tenantMaxJobs", 0),
-      () => configure("groupConcurrency", 0),
+      () => this.#submit("configureQueue", { ...QUEUE, changes: NO_SETTINGS }),
       () => this.#enqueue([...crowd, ...pair]),
-      () => this.#consume(),
+      () => this.#consume(1),
       () => {
         configure("groupConcurrency", 2);
         for (let count = this.#random.below(4); count > 0; count--) configure("tenantMaxJobs", 1_000 + count);
-        this.#consume();
+        this.#consume(1);
       },
       () => this.#submit("purge", { ...QUEUE, tenant: encoder.encode("m"), group: EMPTY, state: "any" }),
     ];
@@ -259,7 +260,7 @@ export class QueueClient {
     else this.#submit("configureTenant", { ...QUEUE, tenant, changes });
   }
 
-  #consume(): void {
+  #consume(limit = this.#random.below(this.#claims.length > 3 ? 1 : 4)): void {
     const random = this.#random;
     const updates = (this.#claims.length > 0 ? [random.pick(this.#claims)] : []).map((claim): ClaimUpdate => {
       const action = random.pick(ACTIONS);
@@ -268,7 +269,6 @@ export class QueueClient {
     });
     const hasResult = updates[0]?.action === "acknowledge" && random.chance(0.5);
     const idle = { consumer: this.#client.id, idleMs: 0, idleVersion: 0 };
-    const limit = random.below(this.#claims.length > 2 ? 1 : 4);
     this.#submit("consume", {
       ...QUEUE,
       ...idle,
