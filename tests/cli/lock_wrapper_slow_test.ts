@@ -415,6 +415,13 @@ if (clusterFolder === undefined) {
       assertMatch(await findWaitMessage(wrapper) ?? "", /\(sleep\)/);
     });
 
+    await t.step("chooses a higher descriptor if the caller passes all the lower ones", async () => {
+      const caller = 'for fd in {3..200}; do eval "exec $fd< /dev/null"; done; exec "$@"';
+      const command = ["bash", "-c", caller, "bash", ...lockCommand(["lock"], HOLDER)];
+      await using wrapper = startReporting(folder, command);
+      assertMatch(await findWaitMessage(wrapper) ?? "", /\(sleep\)/);
+    });
+
     await t.step("spares the caller and its other children, whatever marks it can set", async () => {
       const caller =
         `exec 3>&1 4>&2; (sleep 0.5; exec ${SLEEP}) & TMPDIR=/nonexistent "$@" && kill -s USR1 $!; wait $!; echo "ended by $(kill -l $?)"`;
