@@ -1,6 +1,12 @@
 /** The rule that limits the queues' part of the storage quota. */
 import { assert, assertEquals, assertGreater, assertLess, assertMatch } from "@std/assert";
-import { type ChangeMessages, type ClaimUpdate, type MessageId, QUEUE_DATABASE } from "../../packraft/mod.ts";
+import {
+  type ChangeMessages,
+  type ClaimUpdate,
+  LEVEL,
+  type MessageId,
+  QUEUE_DATABASE,
+} from "../../packraft/mod.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../src/encodings/mod.ts";
 import { checkQuotaResult, DATABASE_OVERHEAD_BYTES, KeyValueMachine } from "../../src/kv/mod.ts";
 import { bytes } from "../support/kv/commands.ts";
@@ -176,3 +182,23 @@ Deno.test("the counts of dropped messages take a small part of the quota", () =>
   assertEquals(store.report("q0").dropped, 1);
   assertLess(store.machine.usedBytes - DATABASE_OVERHEAD_BYTES, QUOTA_BYTES / 30);
 });
+
+for (const settings of [{ isPaused: 1 }, { pauseMs: 60_000 }]) {
+  Deno.test(`an empty queue or tenant takes ${Object.keys(settings)} in a full store, up to a bound`, () => {
+    const store = new SmallStore();
+    store.fill("stuck", 100);
+    store.machine.quota = { effectiveBytes: Math.floor(store.machine.usedBytes / 2) };
+    const { usedBytes } = store.machine;
+    const pauseQueue = () => store.apply(configureQueue("idle", settings));
+    const pauseTenant = (name: string) => store.apply(configureQueue("stuck", settings, name));
+
+    store.machine.getFeatureLevel = () => LEVEL.settingsAllowance - 1;
+    for (const error of [pauseQueue(), pauseTenant("acme")]) assertMatch(error ?? "", /quota exceeded/);
+    store.machine.getFeatureLevel = () => LEVEL.settingsAllowance;
+    assertEquals([pauseQueue(), pauseTenant("acme")], [undefined, undefined]);
+
+    for (let number = 0; number < 1_000; number++) pauseTenant(`tenant ${number}`);
+    assertMatch(pauseTenant("one tenant more") ?? "", /quota exceeded/);
+    assertLess(store.machine.usedBytes - usedBytes, usedBytes / 16);
+  });
+}

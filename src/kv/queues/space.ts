@@ -31,6 +31,11 @@ const QUEUE_FRACTION = 2 / 3;
  * messages, so an application that creates a queue per request would otherwise fill the store with them.
  */
 const STATISTICS_QUOTA_FRACTION = 1 / 32;
+/**
+ * The fraction of the storage quota that settings may use even in a full store. A busy queue or tenant is
+ * empty between two jobs, and then looks like a new one, but its operator must be able to pause it.
+ */
+const SETTINGS_QUOTA_FRACTION = 1 / 32;
 
 /** The part of the store's state that queues use. */
 export interface State {
@@ -88,6 +93,11 @@ export class QueueSpace {
     if (this.canGrow(keys, growthBytes, takenBytes)) return undefined;
     const limitBytes = this.computeLimitBytes(keys, takenBytes);
     return encodeQueueFullResult(this.usage.measure(keys), growthBytes, limitBytes, keys);
+  }
+
+  /** Whether settings may grow by this much, however full the store or the queue is. */
+  canAddSettings(growthBytes: number): boolean {
+    return this.usage.settingsBytes + growthBytes <= SETTINGS_QUOTA_FRACTION * this.#quotaBytes;
   }
 
   /** Whether one more queue may keep statistics of this kind. */
