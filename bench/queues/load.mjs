@@ -6,9 +6,13 @@
  * `bench/suite/queues.ts` starts the servers, and describes them in the only argument.
  */
 import assert from "node:assert";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { Agent, request } from "node:http";
 import { createRequire } from "node:module";
 import process from "node:process";
+import { createInterface } from "node:readline";
+import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 
@@ -25,10 +29,16 @@ const TENANT_LIMITS = {
   tenantMaxJobs: 100_000,
 };
 const LATENCY_INTERVAL_MS = 50;
+/** How long both systems keep a result. None expires during a run. */
+const RESULT_TTL_MS = 3_600_000;
+const FAN_OUT = 10_000;
 const US_PER_CLOCK_TICK = 10_000;
 
 const scaled = (count) => Math.ceil(count * plan.scale);
 const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
+
+let outcomeCount = 0;
+const createOutcomeKey = () => `results/${outcomeCount++}`;
 
 /** About 200 bytes. */
 function createJob(n) {
@@ -75,7 +85,88 @@ async function connectDrafty({ side, pids, servers, httpAddress }) {
       const metrics = await (await fetch(`http://${httpAddress}/metrics`)).text();
       return Number(/^drafty_quota_used_bytes\S* (\S+)/m.exec(metrics)[1]);
     },
+    // A baseline may be from before outcomes.
+    resultPaths: pids.length === 1 && producer.waitForOutcome
+      ? [createLibraryPath(producer, consumer), createJsonPath(httpAddress)]
+      : [],
   };
+}
+
+/**
+ * A way from an enqueue to its result. `call` resolves to one job's result, and `callAll` to those of many.
+ * `startWorker` resolves to the function that stops it.
+ */
+function createLibraryPath(producer, consumer) {
+  const createOptions = () => ({ outcome: { key: createOutcomeKey(), ttlMs: RESULT_TTL_MS } });
+  const waitForResult = async ({ outcome }) => (await producer.waitForOutcome(outcome.key)).result;
+  const queue = producer.queue("results");
+  return {
+    async call(job) {
+      const options = createOptions();
+      await queue.enqueue(job, options);
+      return waitForResult(options);
+    },
+    callAll: (jobs) =>
+      callInBulk(jobs, waitForResult, async (batch) => {
+        const [atomic, options] = [producer.atomic(), batch.map(createOptions)];
+        for (const [at, job] of batch.entries()) atomic.enqueue(queue, job, options[at]);
+        await atomic.commit();
+        return options;
+      }),
+    startWorker(concurrency, handler) {
+      const stop = new AbortController();
+      const running = consumer.queue("results").listen(handler, { concurrency, signal: stop.signal });
+      return () => (stop.abort(), running);
+    },
+  };
+}
+
+/** The producer and the workers both use the JSON API, as a program in another language would. */
+function createJsonPath(httpAddress) {
+  const agent = new Agent({ keepAlive: true });
+  async function send(path, body) {
+    const options = { agent, method: body ? "POST" : "GET" };
+    const sent = request(`http://${httpAddress}/v1/${path}`, options).end(body && JSON.stringify(body));
+    const [response] = await once(sent, "response");
+    if (response.statusCode >= 300) throw new Error(`${path}: ${JSON.stringify(await json(response))}`);
+    return response;
+  }
+  const post = async (action, body) => json(await send(`queues/json-results/${action}`, body));
+  return {
+    label: ", JSON API",
+    async call(job) {
+      const key = createOutcomeKey();
+      await post("messages", { json: job, outcome: { key, ttl_ms: RESULT_TTL_MS } });
+      const { value, version } = await json(await send(`kv/${key}?format=entry`));
+      if (JSON.parse(value).state !== "pending") return JSON.parse(value).result;
+      const events = await send(`watch/${key}?after=${version}`);
+      for await (const line of createInterface(events)) {
+        if (!line.startsWith('data: {"kind"')) continue;
+        events.destroy();
+        return JSON.parse(JSON.parse(line.slice("data: ".length)).value).result;
+      }
+    },
+    startWorker(concurrency, handler) {
+      let isStopping = false;
+      const running = Array.from({ length: concurrency }, async () => {
+        while (!isStopping) {
+          // A short poll lets the worker stop without an abort, after which the poll could still claim a job.
+          const { message } = await post("claim", { wait_ms: 1_000 });
+          if (message) await post("acknowledge", { receipt: message.receipt, result: handler(message.json) });
+        }
+      });
+      return () => (isStopping = true, Promise.all(running));
+    },
+  };
+}
+
+/** Enqueues the jobs batch by batch, and starts to wait for each as soon as it is enqueued. */
+async function callInBulk(jobs, waitForResult, addBatch) {
+  const results = [];
+  for (let first = 0; first < jobs.length; first += BULK_JOBS) {
+    results.push(...(await addBatch(jobs.slice(first, first + BULK_JOBS))).map(waitForResult));
+  }
+  return await Promise.all(results);
 }
 
 async function connectBullMq({ side, pids, redisPort }) {
@@ -104,6 +195,29 @@ async function connectBullMq({ side, pids, redisPort }) {
     },
     count: () => queue.getJobCountByTypes("waiting", "delayed", "active", "failed"),
     readAccountedBytes: async () => Number(/used_memory:(\d+)/.exec(await redis.info("memory"))[1]),
+    resultPaths: [await createBullMqPath(require("bullmq"), connection)],
+  };
+}
+
+async function createBullMqPath({ Queue, QueueEvents, Worker }, connection) {
+  // `waitUntilFinished` fails if the job has already been removed.
+  const defaultJobOptions = { removeOnComplete: { age: RESULT_TTL_MS / 1_000 } };
+  const queue = new Queue("results", { connection, defaultJobOptions }).setMaxListeners(0);
+  const events = new QueueEvents("results", { connection }).setMaxListeners(0);
+  await events.waitUntilReady();
+  const waitForResult = (job) => job.waitUntilFinished(events);
+  return {
+    call: async (job) => waitForResult(await queue.add("job", job)),
+    callAll: (jobs) =>
+      callInBulk(jobs, waitForResult, (batch) => queue.addBulk(batch.map((data) => ({ name: "job", data })))),
+    async startWorker(concurrency, handler) {
+      const worker = new Worker("results", ({ data }) => Promise.resolve(handler(data)), {
+        connection,
+        concurrency,
+      });
+      await worker.waitUntilReady();
+      return () => worker.close();
+    },
   };
 }
 
@@ -278,6 +392,33 @@ async function runRound(system) {
   return samples;
 }
 
+/** From the call that enqueues a job until the caller has its result. */
+async function measureResults(system) {
+  const samples = [];
+  for (const { label = "", call, callAll, startWorker } of system.resultPaths ?? []) {
+    const run = async (name, count, concurrency, getResults) => {
+      const jobs = Array.from({ length: count }, (_, n) => createJob(n));
+      const stopWorker = await startWorker(concurrency, ({ n }) => ({ n }));
+      let results;
+      const work = async () => results = await getResults(jobs);
+      samples.push(...await measure(system, `enqueue to result, ${name}${label}`, count, work));
+      await stopWorker();
+      assert(jobs.every(({ n }) => results[n]?.n === n), `${system.side} returned a wrong result`);
+    };
+    for (const [count, concurrency] of [[300, 1], [6_000, 100]]) {
+      await run(`${concurrency} in flight`, scaled(count), concurrency, async (jobs) => {
+        const [results, unsent] = [[], jobs.values()];
+        await Promise.all(Array.from({ length: concurrency }, async () => {
+          for (const job of unsent) results[job.n] = await call(job);
+        }));
+        return results;
+      });
+    }
+    if (callAll) await run("fan-out", scaled(FAN_OUT), 100, callAll);
+  }
+  return samples;
+}
+
 /** RSS includes garbage and the cached log. "Accounted" is drafty's quota usage, and Redis's `used_memory`. */
 async function measureMemory(system, count) {
   const residentBytes = readResidentBytes(system);
@@ -310,20 +451,25 @@ function report({ side, rowGroups }, samples) {
   }
 }
 
+/** Runs one round to warm up, and then reports the others. */
+async function takeTurns(systems, run) {
+  for (const system of systems) await run(system);
+  for (let round = 0; round < plan.rounds; round++) {
+    // Odd rounds reverse the order, to cancel out drift in the host's speed.
+    for (const system of round % 2 === 0 ? systems : systems.toReversed()) report(system, await run(system));
+  }
+}
+
 const systems = await Promise.all(
   plan.systems.map((system) =>
     ({ BullMQ: connectBullMq, GroupMQ: connectGroupMq }[system.library] ?? connectDrafty)(system)
   ),
 );
-for (const system of systems) await runRound(system);
-for (let round = 0; round < plan.rounds; round++) {
-  // Odd rounds reverse the order, to cancel out drift in the host's speed.
-  for (const system of round % 2 === 0 ? systems : systems.toReversed()) {
-    report(system, await runRound(system));
-  }
-}
-// Nothing is timed from here on, so the systems need not take turns.
+await takeTurns(systems, runRound);
+// Memory is not timed, so the systems need not take turns.
 const plainSystems = systems.filter(({ add }) => add !== undefined);
 const memory = await Promise.all(plainSystems.map((system) => measureMemory(system, scaled(80_000))));
 for (const [at, system] of plainSystems.entries()) report(system, memory[at]);
+// Last, because the results that are kept would count as memory.
+await takeTurns(systems.map((system) => ({ ...system, rowGroups: ["1 node"] })), measureResults);
 process.exit();

@@ -152,7 +152,7 @@ function formatTarget(row: Row): string {
   const { target, unit } = row;
   if (target === undefined) return "";
   const [actual, bound, boundUnit] = "ratio" in target
-    ? [computeRatio(row, "etcd"), target.ratio, "×" as const]
+    ? [computeRatio(row, target.peer ?? "etcd"), target.ratio, "×" as const]
     : [median(row, "drafty"), target.value, unit];
   const [sign, isMet] = unit === "/s" ? ["≥", actual >= bound] : ["≤", actual <= bound];
   const outcome = Number.isNaN(actual) ? "not measured" : isMet ? "met" : "missed";

@@ -8,8 +8,8 @@ import type { FileSystem } from "./host.ts";
 import type { Metric, Sample } from "./measurement.ts";
 
 export interface Row extends Metric {
-  /** A bound on drafty's value, or on its ratio to etcd's. */
-  readonly target?: { readonly value: number } | { readonly ratio: number };
+  /** A bound on drafty's value, or on its ratio to that of `peer`, which is etcd by default. */
+  readonly target?: { readonly value: number } | { readonly ratio: number; readonly peer?: string };
   /** The value of each round, by side. */
   readonly runs: Record<string, number[]>;
 }

@@ -73,6 +73,21 @@ export const SELECTIONS: Readonly<Record<string, Selection>> = {
       "1 node: process, concurrency 100",
       "BullMQ, everysec",
     ]],
+    ["Awaited results, one at a time", "BullMQ", [
+      "queues",
+      "1 node: enqueue to result, 1 in flight",
+      "BullMQ, always",
+    ]],
+    ["Awaited results, 100 at a time", "BullMQ", [
+      "queues",
+      "1 node: enqueue to result, 100 in flight",
+      "BullMQ, always",
+    ]],
+    ["A fan-out of 10,000 results", "BullMQ", [
+      "queues",
+      "1 node: enqueue to result, fan-out",
+      "BullMQ, always",
+    ]],
     ["Enqueues into 1,000 groups", "GroupMQ", [
       "queues",
       "1 node: enqueue, 64 in flight, 1,000 groups",

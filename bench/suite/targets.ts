@@ -21,6 +21,10 @@ const TARGETS: Readonly<Record<string, readonly Target[]>> = {
     "MB",
     { ratio: 0.3 },
   ]],
+  "queues": [
+    ["1 node: enqueue to result, 1 in flight", "/s", { ratio: 1, peer: "BullMQ, always" }],
+    ["1 node: enqueue to result, 100 in flight", "/s", { ratio: 2, peer: "BullMQ, always" }],
+  ],
 };
 
 /** A target that has no result gets an empty row, so that it cannot disappear unnoticed. */

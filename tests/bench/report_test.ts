@@ -38,6 +38,7 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   add({ name: "Put, 1 client, p99", unit: "ms", detail: true }, { drafty: [8], etcd: [4] });
   add({ name: "Get, 256 clients", unit: "/s", target: { ratio: 2 } }, { drafty: [30], floor: [10] });
   add({ name: "Idle RSS", unit: "MB", target: { value: 80 } }, { drafty: [80], etcd: [20] });
+  add({ name: "Results", unit: "/s", target: { ratio: 2, peer: "floor" } }, { drafty: [30], floor: [10] });
   addSample(native, { error: "etcd timed out" });
   const template = ["highlights", "chart", "native", "etcd-api", "large"].map((name) =>
     `<!-- bench:${name} -->old<!-- /bench -->`
