@@ -5,7 +5,7 @@
  * @module
  */
 import { assertEquals, assertRejects } from "@std/assert";
-import { type Client, ClientError, type Queue } from "../../../src/client/public.ts";
+import { type Client, ClientError, type Job, type Queue } from "../../../src/client/public.ts";
 import { JsonWorker } from "./workers.ts";
 
 /** What each use of a feature gets. The queue is new, and the worker claims from it. */
@@ -20,6 +20,12 @@ type Use = (context: Context) => Promise<unknown>;
 const COMMANDS: Readonly<Record<string, Use>> = {
   "a conditional update": ({ queue }) =>
     queue.update("00000000000000010000", "job", { ifChecksum: "00000000" }),
+  "an enqueue with an outcome": ({ queue }) =>
+    queue.enqueue("job", { outcome: { key: `outcomes/${queue.name}`, ttlMs: 60_000 } }),
+  "a transaction that completes a job": ({ client, queue }) =>
+    inHandler(queue, (job) => client.atomic().sum("completions", 1n).complete(job).commit()),
+  "a write that a job fences": ({ client, queue }) =>
+    inHandler(queue, (job) => client.put("fenced", "", { fence: job })),
 };
 
 /** New queries. Each must ask for an upgrade at a node of the last release, and succeed at an upgraded one. */
@@ -56,6 +62,17 @@ const RULES: Readonly<Record<string, { observe: Use; below: unknown; above: unkn
     above: { ready: 1, delayed: 0 },
   },
 };
+
+/** Calls `use` in the handler of a new job, and settles as it does. */
+async function inHandler(queue: Queue<string>, use: (job: Job) => Promise<unknown>): Promise<unknown> {
+  const stop = new AbortController();
+  let used: Promise<unknown> | undefined;
+  await queue.enqueue("job");
+  await queue.listen((_, job) => Promise.allSettled([used = use(job)]).then(() => stop.abort()), {
+    signal: stop.signal,
+  });
+  return await used;
+}
 
 /** Uses every new feature, and checks the outcome that the cluster's level or its nodes call for. */
 export class NewFeatures {

@@ -117,6 +117,7 @@ async function upgradeCluster(
       "upgrading node 3 during purges and changes of settings; limits hold, and new features work",
       async () => {
         await crossLevel(nodes, old, current, options);
+        for (const workload of workloads) workload.useOutcomes(client);
         await verifyHeldJobs(oldClient);
         await features.assertAboveLevel();
         for (const check of [assertOldClientsObeyGroups, assertOldClientsObeyTenants]) {

@@ -6,7 +6,8 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Client } from "../../../src/client/public.ts";
+import type { Client, Job } from "../../../src/client/public.ts";
+import { VERSION } from "../../../src/version.ts";
 import { eventually } from "../../support/waiting.ts";
 import type { Build } from "./builds.ts";
 
@@ -16,7 +17,7 @@ const PAUSE_MS = 20;
 
 export class Workload {
   /** How many rounds each activity has completed. */
-  readonly rounds = { writes: 0, locks: 0, jobs: 0, upkeep: 0, commands: 0 };
+  readonly rounds = { writes: 0, locks: 0, jobs: 0, upkeep: 0, commands: 0, outcomes: 0 };
   /** Rejects as soon as an activity fails. */
   readonly running: Promise<unknown>;
   readonly #build: Build;
@@ -27,6 +28,8 @@ export class Workload {
   readonly #producers: Promise<unknown>;
   readonly #watched: number[] = [];
   readonly #handled = new Set<number>();
+  /** Set once the level has risen. */
+  #outcomes: { readonly producer: Client; readonly firstRound: number } | undefined;
 
   /** @param client a client of `build`'s library */
   constructor(build: Build, client: Client, servers: readonly string[], afterVersion: string) {
@@ -39,16 +42,29 @@ export class Workload {
       this.#repeat("jobs", (n) => this.#enqueue(n)),
       this.#repeat("upkeep", (n) => this.#maintainQueue(n)),
       this.#repeat("commands", (n) => this.#runCommands(n)),
+      this.#repeat("outcomes", (n) => this.#awaitOutcome(n)),
     ]);
     const { signal } = this.#consuming;
     const worker = client.queue<number>(this.#name).listen((n) => this.#handled.add(n), { signal });
-    this.running = Promise.all([this.#producers, worker, this.#watch(afterVersion)]);
+    const reporter = client.queue<number>(`${this.#name}-reports`).listen((n, job) => this.#report(n, job), {
+      signal,
+    });
+    this.running = Promise.all([this.#producers, worker, reporter, this.#watch(afterVersion)]);
     this.running.catch(() => {}); // reported by whoever waits for it next
   }
 
   /** The prefix of this workload's keys, and the name of its queue. */
   get #name(): string {
     return `app-${this.#build.version}`;
+  }
+
+  get #isCurrent(): boolean {
+    return this.#build.version === VERSION;
+  }
+
+  /** From now on, `producer`, a client of the working tree, awaits the outcomes of jobs that this build runs. */
+  useOutcomes(producer: Client): void {
+    this.#outcomes = { producer, firstRound: this.rounds.outcomes + 1 };
   }
 
   /** Resolves once each activity has completed a whole further round. */
@@ -79,6 +95,10 @@ export class Workload {
     assertEquals(entries.map(({ text }) => Number(text)).sort((a, b) => a - b), countTo(this.rounds.writes));
     assertEquals(Number((await client.get(`${this.#name}/count`))?.text), this.rounds.writes);
     assertEquals(await client.count({ prefix: `${this.#name}/commands/` }), this.rounds.commands);
+    const outcomeCount = this.rounds.outcomes - this.#outcomes!.firstRound;
+    assertEquals(await client.count({ prefix: `${this.#name}/outcomes/` }), outcomeCount);
+    const effects = await client.get(`${this.#name}/effects`);
+    assertEquals(Number(effects?.text ?? 0), this.#isCurrent ? outcomeCount : 0, "each took effect once");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -119,6 +139,26 @@ export class Workload {
       tenant: n % 4 > 1 ? `${n % 3}` : undefined,
       group: isGrouped(n) ? "ordered" : undefined,
     });
+  }
+
+  async #awaitOutcome(n: number): Promise<void> {
+    if (this.#outcomes === undefined || n < this.#outcomes.firstRound) return;
+    const { producer } = this.#outcomes;
+    const key = `${this.#name}/outcomes/${n}`;
+    const { id } = await producer.queue(`${this.#name}-reports`).enqueue(n, {
+      outcome: { key, ttlMs: 3_600_000 },
+    });
+    const outcome = await producer.waitForOutcome(key, { timeoutMs: TIMEOUT_MS });
+    assertEquals(outcome, { state: "completed", id, ...this.#isCurrent && { result: n } });
+  }
+
+  /** A worker of the last release just returns, and leaves no result. */
+  async #report(n: number, job: Job): Promise<number> {
+    if (this.#isCurrent) {
+      await this.#client.put(`${this.#name}/progress`, `${n}`, { fence: job });
+      await this.#client.atomic().sum(`${this.#name}/effects`, 1n).complete(job, n).commit();
+    }
+    return n;
   }
 
   /** Changes settings, debounces and purges, which nodes of both versions must apply alike. */
