@@ -3,6 +3,8 @@
  * Half of them are in tenants' groups, and are enqueued without awaiting. None of those may be handled before the
  * previous one of its group. Meanwhile, `tenant_jobs.ts` checks limits, timeouts and purges in another queue.
  *
+ * Some jobs have an outcome, which is awaited through the faults. Some have an effect, which must happen once.
+ *
  * ```sh
  * deno task stress queues --minutes 1 [--seed S] [--nodes 1|3|5|7] [--no-faults]
  * ```
@@ -14,7 +16,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { type Client, connect } from "../../../src/client/public.ts";
+import { type Client, connect, type JobOutcome } from "../../../src/client/public.ts";
 import { NodeCluster } from "../../support/processes/cluster.ts";
 import { type Fault, PROCESS_FAULTS } from "./faults.ts";
 import { Nemesis } from "./nemesis.ts";
@@ -36,6 +38,8 @@ const TENANTS = [undefined, "a", "b", "c", "d"];
 
 const isPoison = (id: number) => id % 100 === 0;
 const isGrouped = (id: number) => id % 2 === 1;
+const hasOutcome = (id: number) => id % 5 === 0;
+const hasEffect = (id: number) => id % 13 === 0;
 
 async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: boolean): Promise<number> {
   await using cluster = await NodeCluster.start({ nodeCount });
@@ -78,13 +82,10 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
     seed,
     faultGroups: hasFaults ? { nodes: PROCESS_FAULTS, consumers: [killConsumer] } : {},
   });
-  const progress = setInterval(() => {
-    console.error(
-      `${Deno.statSync(path).size / Uint32Array.BYTES_PER_ELEMENT} deliveries of ${MESSAGES} messages`,
-    );
-  }, PROGRESS_MS);
+  const progress = setInterval(() => printProgress(path), PROGRESS_MS);
+  let outcomes: Map<number, JobOutcome>;
   try {
-    await Promise.all([
+    [outcomes] = await Promise.all([
       produce(client, minutes * 60_000),
       tenantJobs.run([client, otherClient], minutes * 60_000),
     ]);
@@ -115,6 +116,8 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
     lost: lost.length,
     duplicates,
     "out of order": overtaking.length,
+    outcomes: outcomes.size,
+    effects: await client.count({ prefix: "effects/" }),
     ...tenantJobs.counts,
     ...Object.fromEntries(nemesis.counts),
   });
@@ -123,6 +126,8 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
       `message ${id} ${dead.has(id) ? "failed although it is healthy" : "was lost"}`
     ),
     ...overtaking.slice(0, 10).map((id) => `message ${id} was handled before the previous one of its group`),
+    ...findWrongOutcomes(outcomes).slice(0, 10),
+    ...(await findWrongEffects(client)).slice(0, 10),
     ...tenantJobs.violations.slice(0, 10),
     ...cluster.unexpectedExits,
   ];
@@ -136,6 +141,11 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
   return 1;
 }
 
+function printProgress(path: string): void {
+  const deliveryCount = Deno.statSync(path).size / Uint32Array.BYTES_PER_ELEMENT;
+  console.error(`${deliveryCount} deliveries of ${MESSAGES} messages`);
+}
+
 /**
  * The grouped messages that were handled before their predecessor. A repeated delivery may come at any time.
  */
@@ -147,26 +157,66 @@ function findOvertaking(deliveries: Uint32Array): number[] {
   });
 }
 
+function findWrongOutcomes(outcomes: Map<number, JobOutcome>): string[] {
+  const isRight = (id: number, outcome: JobOutcome) =>
+    isPoison(id) ? outcome.state === "failed" : outcome.state === "completed" && outcome.result === id;
+  return [...outcomes].filter(([id, outcome]) => !isRight(id, outcome))
+    .map(([id, outcome]) => `message ${id} has the outcome ${JSON.stringify(outcome)}`);
+}
+
+async function findWrongEffects(client: Client): Promise<string[]> {
+  const effects = await client.list({ prefix: "effects/" }).toArray();
+  const counts = new Map(effects.map(({ keyText, text }) => [keyText, Number(text)]));
+  const miscounted = [...Array(MESSAGES).keys()].flatMap((id) => {
+    const count = counts.get(`effects/${id}`) ?? 0;
+    return count === Number(hasEffect(id) && !isPoison(id)) ? [] : `message ${id} took effect ${count} times`;
+  });
+  // A job's completion deletes its key, so only a delivery that has lost its claim can have written it since.
+  const unfenced = await client.list({ prefix: "progress/" }).toArray();
+  return [
+    ...miscounted,
+    ...unfenced.map(({ keyText }) => `${keyText} was written after its job's completion`),
+  ];
+}
+
 async function isDrained(client: Client): Promise<boolean> {
   const { ready, delayed, claimed } = await client.queue("jobs").stats();
   return ready + delayed + claimed === 0;
 }
 
-async function produce(client: Client, durationMs: number): Promise<void> {
+/** Enqueues the messages over `durationMs`, and resolves to the outcomes of those that have one. */
+async function produce(client: Client, durationMs: number): Promise<Map<number, JobOutcome>> {
   const startMs = performance.now();
-  const writes: Promise<unknown>[] = [];
+  const outcomes = new Map<number, JobOutcome>();
+  const waitFor = async (id: number) =>
+    outcomes.set(id, await client.waitForOutcome(`outcomes/${id}`, { timeoutMs: TIMEOUT_MS }));
+  const batches: Promise<unknown>[] = [];
   for (let first = 0; first < MESSAGES; first += BATCH_SIZE) {
     await sleep(Math.max(0, startMs + durationMs * first / MESSAGES - performance.now()));
+    const ids = Array.from({ length: BATCH_SIZE }, (_, at) => first + at);
+    const writes: Promise<unknown>[] = [];
     const batch = client.atomic();
-    for (let id = first; id < first + BATCH_SIZE; id++) {
-      const job: Job = { id, isPoison: isPoison(id), failures: Number(id % 11 === 0) };
-      const options = { priority: id % 3, backoffScheduleMs: [10, 100], keysIfUndelivered: [`dead/${id}`] };
+    for (const id of ids) {
+      const job: Job = {
+        id,
+        isPoison: isPoison(id),
+        failures: Number(id % 11 === 0),
+        hasEffect: hasEffect(id),
+      };
+      const options = {
+        priority: id % 3,
+        backoffScheduleMs: [10, 100],
+        keysIfUndelivered: [`dead/${id}`],
+        outcome: hasOutcome(id) ? { key: `outcomes/${id}`, ttlMs: 10 * TIMEOUT_MS } : undefined,
+      };
       if (isGrouped(id)) writes.push(client.queue("jobs").enqueue(job, { ...options, ...chooseGroup(id) }));
       else batch.enqueue("jobs", job, { ...options, delayMs: id % 7 === 0 ? 500 : 0 });
     }
     writes.push(batch.commit());
+    batches.push(Promise.all(writes).then(() => Promise.all(ids.filter(hasOutcome).map(waitFor))));
   }
-  await Promise.all(writes);
+  await Promise.all(batches);
+  return outcomes;
 }
 
 /** All tenants use the same names for their groups. */
