@@ -9,6 +9,7 @@ import {
   ForbiddenError,
   type Job,
   type ListenOptions,
+  NonRetryableError,
   OutcomeUnknownError,
   pause,
   RejectedError,
@@ -156,6 +157,32 @@ for (const ending of ["throws", "times out", "is shut down"]) {
       await client.close();
     },
   );
+}
+
+for (const limit of ["timeout", "shutdown"]) {
+  for (const state of ["completed", "failed"]) {
+    virtualTest(
+      `a ${limit} leaves a job ${state} that only waits for a write`,
+      async (client, host, store) => {
+        const stop = new AbortController();
+        const { job, finish, fail, errors } = await holdJob(client, store, {
+          timeoutMs: limit === "timeout" ? 200 : undefined,
+          signal: stop.signal,
+          shutdownTimeoutMs: 100,
+        });
+        delayWrites(host, "key", 500, "request");
+        const writing = client.put("key", "1", { fence: job });
+        if (state === "completed") finish();
+        else fail(new NonRetryableError("on purpose"));
+        if (limit === "shutdown") stop.abort();
+        await writing;
+        await store.pass(50);
+        assertEquals([(await readOutcome(client))?.state, job.signal.aborted], [state, false]);
+        assertEquals(names(errors), state === "failed" ? ["NonRetryableError"] : []);
+        await client.close();
+      },
+    );
+  }
 }
 
 virtualTest("a loss is reported after the job's writes, even in a shutdown", async (client, host, store) => {

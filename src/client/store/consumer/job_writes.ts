@@ -8,6 +8,8 @@
 export class JobWrites {
   /** Whether a transaction is known to have completed the job. */
   isCompleted = false;
+  /** Whether the job waits only for these writes. Its handler has then met its time limits. */
+  hasHandlerEnded = false;
   readonly #pending = new Set<Promise<unknown>>();
   #completionCount = 0;
   readonly #afterCompletions: (() => void)[] = [];
@@ -30,6 +32,12 @@ export class JobWrites {
   /** Resolves when the writes that are in flight now have settled. */
   settled(): Promise<unknown> {
     return Promise.allSettled(this.#pending);
+  }
+
+  /** Records that the handler has returned or thrown, and waits for the writes that it has left in flight. */
+  endHandler(): Promise<unknown> {
+    this.hasHandlerEnded = true;
+    return this.settled();
   }
 
   startCompletion(): void {
