@@ -290,6 +290,14 @@ for (
   });
 }
 
+virtualTest("a dead-letter key cannot be the outcome's key, which it would overwrite", async (client) => {
+  const enqueue = (keysIfUndelivered: string[]) =>
+    client.queue().enqueue(1, { outcome: { key: "key", ttlMs: 1 }, keysIfUndelivered });
+  await assertRejects(() => enqueue(["other", "key"]), RequestError, "use two keys");
+  assertEquals(await client.get("key"), undefined);
+  await enqueue(["other"]);
+});
+
 virtualTest("an outcome needs a key and a TTL, and Deno KV's enqueue takes none", async (client, host) => {
   for (const outcome of [null, "key", { key: "key" }, { ttlMs: 1 }, { key: "key", ttlMs: 1, ttl: 1 }]) {
     await assertRejects(() => client.queue().enqueue(1, { outcome } as never), RequestError, "outcome");
