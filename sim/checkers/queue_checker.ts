@@ -148,8 +148,8 @@ export class QueueChecker {
     });
     on(consume, (command) => this.#onConsume(command, QUEUE_RESULT.read(outcome), started));
     on(purge, (command) => {
-      const answer = QUEUE_RESULT.read(outcome);
-      this.#sweeps.purge(command, answer, jobs.purge(command, answer), store);
+      const purged = QUEUE_RESULT.read(outcome);
+      this.#sweeps.purge(command, purged, jobs.purge(command, purged), store);
     });
     on(changeMessages, ({ action }) => action === "delete" ? jobs.allowDeletion(() => true) : jobs.retry());
     on(retryTenant, () => jobs.retry());
@@ -214,7 +214,7 @@ export class QueueChecker {
     );
   }
 
-  /** A job that a transaction completes makes room for one that it adds, even in a tenant that is overfull. */
+  /** A job that a transaction completes frees capacity for one that it adds, even in a tenant that is overfull. */
   #checkTenantSizes(
     others: readonly Job[],
     added: readonly Job[],
@@ -230,7 +230,7 @@ export class QueueChecker {
     if (isFull === overflows) return;
     this.#jobs.fail(
       "queue-limits",
-      isFull ? "rejected jobs that their tenant has room for" : "overfilled a tenant",
+      isFull ? "rejected jobs that their tenant has capacity for" : "overfilled a tenant",
     );
   }
 

@@ -168,7 +168,7 @@ export class JobsModel {
     return this.all.find(hasId) ?? this.gone.find(hasId);
   }
 
-  /** Follows a worker's update. `isLost` is the store's answer. */
+  /** Follows a worker's update. `isLost` is the store's result. */
   update({ action, id, claim }: ClaimUpdate, isLost: boolean, ttlMs: number, result: JobResult): void {
     const job = this.find(id);
     if (!job?.claims.includes(claim) || (isLost && !action.startsWith("release"))) return;

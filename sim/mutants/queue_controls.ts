@@ -231,7 +231,7 @@ export const QUEUE_CONTROL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "purge-leaves-pending",
-    summary: "a purge deletes its jobs without recording their outcomes, so whoever waits for one hangs",
+    summary: "a purge deletes its jobs without recording their outcomes, so a wait for one hangs",
     origin: "a bulk delete that bypasses the code for one job",
     ...intercept("purge", (command, apply, machine) => {
       const { number, schema } = STORE_COMMANDS.atomic;

@@ -11,6 +11,7 @@ import {
   MAX_JOB_RESULT_BYTES,
   MAX_RESULT_ERROR_BYTES,
   NO_JOB_RESULT,
+  truncateUtf8,
 } from "../../packraft/mod.ts";
 import { toSerializable } from "../encodings/mod.ts";
 import { formatJobError } from "./job_errors.ts";
@@ -41,8 +42,7 @@ export function encodeJobResult(result: unknown, isParsed = false): JobResult {
 }
 
 function omitResult(reason: string): JobResult {
-  const { read } = encoder.encodeInto(reason, new Uint8Array(MAX_RESULT_ERROR_BYTES));
-  return { json: NO_JOB_RESULT.json, error: reason.slice(0, read) };
+  return { json: NO_JOB_RESULT.json, error: truncateUtf8(reason, MAX_RESULT_ERROR_BYTES) };
 }
 
 /** Adds claims to a transaction. Their results are left out if they would make it too large to send. */

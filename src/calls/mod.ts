@@ -170,7 +170,7 @@ export {
 } from "./queue_settings.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
 export {
-  claimRefused,
+  createClaimLostError,
   explainOldNode,
   isTransient,
   levelTooLow,

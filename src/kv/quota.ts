@@ -8,8 +8,8 @@
  * ```
  * 0xff 0x00, varint used bytes, varint additional bytes, varint quota, varint bytes that compaction can free
  * 0xff 0x01, varint bytes of a queue, varint additional bytes, varint its limit, text database, text queue
- * 0xff 0x02, varint messages of a tenant, varint additional ones, varint its limit, the same texts, text tenant
- * ```
+ * 0xff 0x02, varint messages of a tenant, varint additional ones, varint its limit, the same texts, text
+ * tenant ```
  *
  * @module
  */
@@ -60,7 +60,7 @@ const STORE_FULL = 0, QUEUE_FULL = 1, TENANT_FULL = 2;
  */
 const MAX_NAME_LENGTH = 100;
 const NAME = text({ max: 3 * MAX_NAME_LENGTH });
-/** The longest escaped name in a message. Three of them leave room for the advice that follows. */
+/** The longest escaped name in a message. Three of them leave space for the advice that follows. */
 const MAX_QUOTED_BYTES = 250;
 
 /**

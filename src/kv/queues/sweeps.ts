@@ -51,7 +51,10 @@ export function sweep(queue: StoredQueue, refreshSize = STEP_SIZE): void {
  */
 export function sweepScope(queue: StoredQueue, scope: Scope): number {
   const { entries, keys } = queue;
-  if (entries.featureLevel < LEVEL.fairSweeps) return sweep(queue), sumCounts(queue.purges.counts);
+  if (entries.featureLevel < LEVEL.fairSweeps) {
+    sweep(queue);
+    return sumCounts(queue.purges.counts);
+  }
   const key = keys.purge(scope.tenant, scope.group);
   for (let left = STEP_SIZE; left > 0 && entries.peek(key);) left -= 1 + deleteSome(queue, key, left);
   // Leave a step that is scheduled alone, or a stream of purges could keep postponing it.

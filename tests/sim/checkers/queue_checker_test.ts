@@ -36,7 +36,8 @@ Deno.test("a claim that lapses and is extended in one entry uses its tenant's tu
   assertEquals([checker.counts.starts, checker.counts.contestedTurns], [4, 3]);
 });
 
-// A simulated cluster passes the earlier levels before it has any job. Pass a number to try that many seeds.
+// The simulator reaches the latest feature level before its first job, so only this test raises the level
+// while jobs are queued. To try more seeds, give their number after `--` on the command line.
 for (let seed = 1; seed <= Number(Deno.args[0] ?? 4); seed++) {
   slowTest(`the store and the model agree across an upgrade, seed ${seed}`, () => {
     const { log, checker } = createCheckedLog(LEVEL.tenants);

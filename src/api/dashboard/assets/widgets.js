@@ -29,7 +29,7 @@ import { startsWith } from "./key_format.js";
  *   message, or to undefined after a conflict, which keeps the dialog open
  */
 
-/** Who is signed in. While that is undefined, a dialog with typed text waits out of sight. */
+/** Who is signed in. While that is undefined, a dialog with typed text stays hidden. */
 export const SignedIn = createContext(/** @type {Identity | undefined} */ (undefined));
 
 /** @param {string} name @param {string} title @param {ComponentChildren[]} children */
