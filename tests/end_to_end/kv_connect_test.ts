@@ -22,11 +22,11 @@ import { openKv } from "../../src/client/mod.ts";
 
 const KILLS = 3;
 const SECONDS_BETWEEN_KILLS = 2;
-const SUITE_RUNS = await countFromEnvironment("DRAFTY_ROUNDS", 1);
+const SUITE_RUNS = await countFromEnvironment("DRAFTY_ROUNDS", 3);
 /** Long enough to trigger an election, until the election timeout has adapted to it. */
 const PAUSE_MS = 1_000;
-/** Between faults. Once a leader outlasts its pause, it would otherwise be killed before it could serve anything. */
-const HEALTHY_MS = 150;
+/** Faults follow the suite's progress. On a timer, a slow host would get ever more of them, and never finish. */
+const REQUESTS_PER_FAULT = 25;
 
 let installed: Promise<string> | undefined;
 
@@ -179,6 +179,7 @@ testOnProcesses(
       const faultLoop = (async () => {
         for (; !isDone; faults++) {
           const victim = cluster.node(await leaderOtherThan(cluster, 1));
+          const nextFaultAt = await countRequests(cluster, 1) + REQUESTS_PER_FAULT;
           if (faults % 2 === 0) {
             await victim.kill();
             await victim.start();
@@ -188,7 +189,11 @@ testOnProcesses(
             victim.resume();
           }
           await cluster.waitUntilFollows(victim.id);
-          await sleep(HEALTHY_MS);
+          await eventually(
+            "the suite to make progress",
+            WAIT_TIMEOUT_MS,
+            async () => isDone || await countRequests(cluster, 1) >= nextFaultAt,
+          );
         }
       })();
       const startMs = performance.now();
