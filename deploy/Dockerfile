@@ -1,6 +1,6 @@
 # From the repository root: docker build -f deploy/Dockerfile -t drafty:0.4.0 .
 # Not distroless: the launcher, `drafty lock` and `drafty elect` need /bin/sh.
-ARG BASE=denoland/deno:debian-2.9.10
+ARG BASE=denoland/deno:debian-2.9.11
 
 # The script is the same on every architecture, so it need not be built under emulation.
 FROM --platform=${BUILDPLATFORM:-linux} $BASE AS build

@@ -44,9 +44,9 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - run: npx --yes deno@2.9.10 task build
-      - run: npx --yes deno@2.9.10 task demo
-      - run: npx --yes deno@2.9.10 test
-      - run: npx --yes deno@2.9.10 test --allow-all --doc src/testing/test_cluster.ts
-      - run: npx --yes deno@2.9.10 task test
+      - run: npx --yes deno@2.9.11 task build
+      - run: npx --yes deno@2.9.11 task demo
+      - run: npx --yes deno@2.9.11 test
+      - run: npx --yes deno@2.9.11 test --allow-all --doc src/testing/test_cluster.ts
+      - run: npx --yes deno@2.9.11 task test
         if: runner.os != 'Windows'

@@ -28,7 +28,7 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - run: npm install --global deno@2.9.10
+      - run: npm install --global deno@2.9.11
       - run: .ci/explore ${{ matrix.target }} "$SEED"
         env:
           SEED: ${{ inputs.seed }}
@@ -44,7 +44,7 @@ jobs:
         with:
           node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y spin
-      - run: npx --yes deno@2.9.10 task spec
+      - run: npx --yes deno@2.9.11 task spec
 
   stress:
     runs-on: ubuntu-24.04
@@ -61,7 +61,7 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - run: npm install --global deno@2.9.10
+      - run: npm install --global deno@2.9.11
       - run: sudo apt-get update && sudo apt-get install -y strace
       # Root lets strace attach to the nodes.
       - run: sudo env "PATH=$PATH" deno task stress ${{ matrix.name }}

@@ -21,7 +21,7 @@ jobs:
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.10
+          deno-version: 2.9.11
       - run: deno test --allow-all tests/sim/playground tests/end_to_end/browser/playground_test.ts
       - run: deno task playground
       - uses: actions/upload-pages-artifact@v5

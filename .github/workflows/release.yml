@@ -8,7 +8,7 @@ permissions:
   contents: read
 
 env:
-  DENO_VERSION: 2.9.10
+  DENO_VERSION: 2.9.11
 
 jobs:
   ci:

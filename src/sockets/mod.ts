@@ -137,7 +137,7 @@ export function warnMissingInternal(internal: string, consequence: string): void
   if (warned.has(internal)) return;
   warned.add(internal);
   Reflect.get(globalThis, "process").emitWarning(
-    `drafty: this Deno version lacks the internal ${internal}, so ${consequence}; use Deno 2.9.10`,
+    `drafty: this Deno version lacks the internal ${internal}, so ${consequence}; use Deno 2.9.11`,
     { code: "WARN_DENO_INTERNALS" },
   );
 }

@@ -26,7 +26,7 @@ function setUp(config: Partial<ClusterConfig> = {}, ids = [1, 2, 3]) {
   });
   const assign = ({ url = nodeUrl(2), headers = {}, connection = {} } = {}) =>
     failover.assign(
-      new TestRequest(url, { headers: { "user-agent": "Deno/2.9.10", ...headers } }),
+      new TestRequest(url, { headers: { "user-agent": "Deno/2.9.11", ...headers } }),
       connection,
     );
   return { clock, state, assign };
