@@ -16,11 +16,10 @@ const TARGETS: Readonly<Record<string, readonly Target[]>> = {
     ["Put, warm nodes, CPU of all nodes", "µs", { ratio: 1.1 }],
   ],
   "kubernetes": [["Pod write, p50", "ms", { ratio: 2.2 }], ["CPU time of all nodes", "s", { ratio: 1.45 }]],
-  "kubernetes-large": [["CPU time of all nodes", "s", { ratio: 0.9 }], [
-    "Peak RSS of the largest node",
-    "MB",
-    { ratio: 0.3 },
-  ]],
+  "kubernetes-large": [
+    ["CPU time of all nodes", "s", { ratio: 0.9 }],
+    ["Peak RSS of the largest node", "MB", { ratio: 0.3 }],
+  ],
   "queues": [
     ["1 node: enqueue to result, 1 in flight", "/s", { ratio: 1, peer: "BullMQ, always" }],
     ["1 node: enqueue to result, 100 in flight", "/s", { ratio: 2, peer: "BullMQ, always" }],

@@ -200,18 +200,25 @@ export class CallGenerator {
       revision: this.#random.pick([0, this.#revision()]),
       limit: this.#random.pick([0, 0, 1, 2]),
       sortOrder: this.#random.pick(["none", "descend"] as const),
-      ...this.#random.pick([{}, {}, {}, { keysOnly: true }, { countOnly: true }, {
-        minModRevision: this.#revision(),
-      }]),
+      ...this.#random.pick([
+        {},
+        {},
+        {},
+        { keysOnly: true },
+        { countOnly: true },
+        { minModRevision: this.#revision() },
+      ]),
     };
   }
 
   #span(): KeySpan {
     const key = this.#random.pick(KEYS);
-    return this.#random.pick([ALL_KEYS, { key }, { key, rangeEnd: UNBOUNDED }, {
-      key: UNBOUNDED,
-      rangeEnd: key,
-    }]);
+    return this.#random.pick([
+      ALL_KEYS,
+      { key },
+      { key, rangeEnd: UNBOUNDED },
+      { key: UNBOUNDED, rangeEnd: key },
+    ]);
   }
 
   /** Returns a random revision, from just below the compacted revision to just above the current one. */

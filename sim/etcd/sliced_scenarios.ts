@@ -52,13 +52,17 @@ function startReads(c: ScenarioContext, at: number): (count: number) => void {
   let service: number | undefined;
   reader.read({ stale: true }, () => service = [...reader.machine.entries()].length).catch(() => {});
   return (count) =>
-    c.expectEqual("the list of key counts from a query, a scan and the service", [
-      ...queries.map((each) =>
-        each.type === "QueryResponse" && READ_RESULT.read(new ByteReader(each.results[0]!)).count
-      ),
-      ...lists.map((each) => each.type === "QueryResponse" && each.results.length),
-      service,
-    ], [count, count, count]);
+    c.expectEqual(
+      "the list of key counts from a query, a scan and the service",
+      [
+        ...queries.map((each) =>
+          each.type === "QueryResponse" && READ_RESULT.read(new ByteReader(each.results[0]!)).count
+        ),
+        ...lists.map((each) => each.type === "QueryResponse" && each.results.length),
+        service,
+      ],
+      [count, count, count],
+    );
 }
 
 function expectSameStates(c: ScenarioContext): void {

@@ -161,17 +161,15 @@ function randomFault(
         byMs: random.between(-1, 1) * random.pick([100, 10_000, 3_600_000]),
       });
     case "clockDrift":
-      return lasting({ kind: "clockDrift", node, rate: random.pick([0.5, 0.8, 1.25, 2]) }, {
-        kind: "clockDrift",
-        node,
-        rate: 1,
-      });
+      return lasting(
+        { kind: "clockDrift", node, rate: random.pick([0.5, 0.8, 1.25, 2]) },
+        { kind: "clockDrift", node, rate: 1 },
+      );
     case "diskStall":
-      return lasting({ kind: "diskStall", node, upToMs: random.pick([20, 200, 2_000]) }, {
-        kind: "diskStall",
-        node,
-        upToMs: 0,
-      });
+      return lasting(
+        { kind: "diskStall", node, upToMs: random.pick([20, 200, 2_000]) },
+        { kind: "diskStall", node, upToMs: 0 },
+      );
     case "slowApply": {
       const slow = { kind: "slowApply", node } as const;
       return lasting({ ...slow, msPerCommand: random.pick([5, 50, 200]) }, { ...slow, msPerCommand: 0 });

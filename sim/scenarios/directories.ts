@@ -303,10 +303,11 @@ export const DIRECTORY_SCENARIOS = [
       }
     };
     requestRejoin(40);
-    c.expectEqual("the incarnation of node 3", [
-      c.view(3)?.incarnation,
-      c.directories.incarnationOf(3, { at: 1 }),
-    ], [0, 0]);
+    c.expectEqual(
+      "the incarnation of node 3",
+      [c.view(3)?.incarnation, c.directories.incarnationOf(3, { at: 1 })],
+      [0, 0],
+    );
     c.crash(2);
     c.put("x", "with node 3", { at: 1 });
     c.restart(2);

@@ -22,10 +22,11 @@ export const REMOVAL_SCENARIOS = [
     const term = c.term(1);
     const appends = c.drop((message, _from, to) => message.type === "AppendEntriesRequest" && to === 4);
     c.advance(3_000);
-    c.expectEqual("node 4, which is still a member", [c.role(4), c.members.isRemoved(4)], [
-      "follower",
-      false,
-    ]);
+    c.expectEqual(
+      "node 4, which is still a member",
+      [c.role(4), c.members.isRemoved(4)],
+      ["follower", false],
+    );
     c.isolate(4);
     c.members.remove(4);
     c.advance(8_000); // until the leader stops sending removal notices

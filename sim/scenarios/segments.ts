@@ -109,10 +109,11 @@ export const SEGMENT_SCENARIOS = [
     c.directories.removeSnapshot(3);
     c.free(3);
     c.restart(3);
-    c.expectEqual("the role and snapshot index of node 3, which detects no loss", [
-      c.role(3),
-      c.snapshotIndex(3),
-    ], ["follower", 0]);
+    c.expectEqual(
+      "the role and snapshot index of node 3, which detects no loss",
+      [c.role(3), c.snapshotIndex(3)],
+      ["follower", 0],
+    );
     c.advance(5_000);
     c.expectEqual("the leader while both running nodes lack a write", c.leader, 0);
     c.restart(1);

@@ -217,18 +217,20 @@ export const STORE_SCENARIOS = [
     const { enqueue, claim } = createQueueSteps(c);
     const deduplication = { id: "x", until: "finished" } as const;
     c.advance(1_000); // for the feature level to be raised
-    enqueue("enqueue a job with an id, and an urgent one of the same group", { group: "a", deduplication }, {
-      group: "a",
-      priority: 9,
-    });
+    enqueue(
+      "enqueue a job with an id, and an urgent one of the same group",
+      { group: "a", deduplication },
+      { group: "a", priority: 9 },
+    );
     claim();
     enqueue("enqueue the same id again, and five other jobs", { deduplication }, {}, {}, {}, {}, {});
     c.store.submit("allow 4 jobs at a time, and 2 starts in 2 s", "configureQueue", {
       ...QUEUE,
-      changes: [{ name: "concurrency", value: 4 }, { name: "rateMax", value: 2 }, {
-        name: "rateWindowMs",
-        value: 2_000,
-      }],
+      changes: [
+        { name: "concurrency", value: 4 },
+        { name: "rateMax", value: 2 },
+        { name: "rateWindowMs", value: 2_000 },
+      ],
     });
     for (let count = 0; count < 4; count++) claim();
   }),

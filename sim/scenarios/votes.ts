@@ -78,10 +78,11 @@ export const VOTE_SCENARIOS = [
     c.advance(5);
     preVoteResponses.release();
     c.advance(20);
-    c.expectEqual("the roles of nodes 1 and 2", [c.view(1)?.role, c.view(2)?.role], [
-      "candidate",
-      "candidate",
-    ]);
+    c.expectEqual(
+      "the roles of nodes 1 and 2",
+      [c.view(1)?.role, c.view(2)?.role],
+      ["candidate", "candidate"],
+    );
     c.expectEqual("the votes", c.nodes.map((node) => c.view(node)?.votedFor), [1, 2, 1, 2]);
     preVotes.stop();
     split.stop();

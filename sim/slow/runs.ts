@@ -116,10 +116,11 @@ class SlowRun {
     if (this.#resource === "cpu") {
       c.expect("elections are rare", c.term(leader) <= term + 3, [term, c.term(leader)]);
     } else {
-      c.expectEqual("the leader and term of a steadily slow cluster", [c.leader, c.term(leader)], [
-        leader,
-        term,
-      ]);
+      c.expectEqual(
+        "the leader and term of a steadily slow cluster",
+        [c.leader, c.term(leader)],
+        [leader, term],
+      );
     }
     const elapsedMs = c.store.elapsedMs(leader) - startMs;
     c.expect(

@@ -355,12 +355,16 @@ export class CoordinationClient {
   }
 
   async #register(client: Client): Promise<void> {
-    await keepRegistered(client, {
-      ...this.#registration,
-      ttlMs: this.#randomTtlMs(),
-      signal: new AbortController().signal,
-      log: (line) => this.#log(`logs: ${line}`),
-    }, { sleep: (ms, signal) => pause(this.platform, ms, signal) });
+    await keepRegistered(
+      client,
+      {
+        ...this.#registration,
+        ttlMs: this.#randomTtlMs(),
+        signal: new AbortController().signal,
+        log: (line) => this.#log(`logs: ${line}`),
+      },
+      { sleep: (ms, signal) => pause(this.platform, ms, signal) },
+    );
     throw new Violation("no-crash", `the registration of client ${this.#id} has ended`);
   }
 

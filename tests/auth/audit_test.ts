@@ -64,11 +64,10 @@ Deno.test("a flood of failures is counted exactly in a bounded number of records
   }
   audit.writeThrottled({ event: "authorization_failed", port: "client", address: "::1", identity: "shop" });
   for (const run of timers) run();
-  assertEquals([counts.length, counts.reduce((a, b) => a + b), log.count({ identity: "shop" })], [
-    131,
-    5_001,
-    1,
-  ]);
+  assertEquals(
+    [counts.length, counts.reduce((a, b) => a + b), log.count({ identity: "shop" })],
+    [131, 5_001, 1],
+  );
 });
 
 Deno.test("a flood of failures does not hide who dropped which database", () => {

@@ -215,11 +215,10 @@ Deno.test({
   ignore: !isAllowed,
   async fn() {
     // Only a shell can set a variable that is not UTF-8.
-    const cases = [[`DRAFTY_TOKEN="$(printf 'secret\\377')"`, "status", 2], [
-      "DRAFTY_PORTS=x",
-      "demo",
-      3,
-    ]] as const;
+    const cases = [
+      [`DRAFTY_TOKEN="$(printf 'secret\\377')"`, "status", 2],
+      ["DRAFTY_PORTS=x", "demo", 3],
+    ] as const;
     for (const [assignment, command, exitCode] of cases) {
       const args = [Deno.execPath(), "run", "--allow-all", PROGRAM_PATH, command];
       const { code, stderr } = await new Deno.Command("sh", {

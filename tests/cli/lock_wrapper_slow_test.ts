@@ -251,10 +251,10 @@ if (clusterFolder === undefined) {
 
           await using wrapper = startReporting(folder, lockCommand(["lock"], job));
           const message = await findWaitMessage(wrapper);
-          assertEquals({ holdsFlock, holdsLock: message !== undefined }, {
-            holdsFlock: holdsLock,
-            holdsLock,
-          });
+          assertEquals(
+            { holdsFlock, holdsLock: message !== undefined },
+            { holdsFlock: holdsLock, holdsLock },
+          );
           // The lock must end with the processes that drafty has named.
           killAll(message?.match(/\d+(?= \()/g)?.map(Number) ?? [], "SIGTERM");
           await wrapper.allExited();
@@ -267,10 +267,12 @@ if (clusterFolder === undefined) {
       const moved = `setsid ${UNMARKED} ${
         shellLine(["bash", "-c", `exec 5>&189 189>&-; ${SLEEP} & echo $!`])
       }`;
-      const cases = [["elect", HOLDER], ["elect", moved], ["lock", `${HOLDER}; kill -9 $$`], [
-        "lock",
-        `${HOLDER}; kill -9 $PPID`,
-      ]] as const;
+      const cases = [
+        ["elect", HOLDER],
+        ["elect", moved],
+        ["lock", `${HOLDER}; kill -9 $$`],
+        ["lock", `${HOLDER}; kill -9 $PPID`],
+      ] as const;
       for (const [command, script] of cases) {
         await using wrapper = startWrapper(folder, script, { QUOTING_STYLE: "c" }, [command]);
         await wrapper.allExited();

@@ -63,10 +63,10 @@ testOnLoopback(
     assertGreater((await store.get("k"))?.version ?? "", floor);
 
     const { version } = await store.put("k", "new");
-    assertEquals([(await store.get("k"))?.version, formatVersionstamp(await calls.version())], [
-      version,
-      version,
-    ]);
+    assertEquals(
+      [(await store.get("k"))?.version, formatVersionstamp(await calls.version())],
+      [version, version],
+    );
     for await (
       const { progressVersion } of calls.subscribe({ database: "", keys: [], ranges: [], afterVersion: 0 })
     ) {
@@ -90,10 +90,10 @@ testOnLoopback("an import that cannot advance versions is refused, unless a flag
   const backup = createBackup(formatVersionstamp(5));
   for (const [file, role] of [[backup, "write"], [createBackup("001ffffffffffff00000"), "admin"]]) {
     const before = await node.calls.version();
-    assertEquals([(await node.cli(["import"], file, role)).exitCode, await node.calls.version()], [
-      2,
-      before,
-    ]);
+    assertEquals(
+      [(await node.cli(["import"], file, role)).exitCode, await node.calls.version()],
+      [2, before],
+    );
     const accept = ["import", "--allow-version-reuse"];
     const { keys, warning } = JSON.parse((await node.cli([...accept, "--json"], file, role)).out);
     assertEquals([keys, typeof warning], [1, "string"], file);
@@ -219,10 +219,7 @@ testOnLoopback("export warns if it omits queued messages", async () => {
   await using node = await startCluster();
   await node.store.database("jobs").queue().enqueue("later", { delayMs: 86_400_000 });
   for (
-    const [flags, warns] of [[["--all"], true], [["--db", "jobs"], true], [
-      ["--db", "job"],
-      false,
-    ]] as const
+    const [flags, warns] of [[["--all"], true], [["--db", "jobs"], true], [["--db", "job"], false]] as const
   ) {
     const { err } = await node.cli(["export", ...flags]);
     const { out } = await node.cli(["export", ...flags, "--json", `${node.folder}/export.jsonl`]);

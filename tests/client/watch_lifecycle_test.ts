@@ -104,9 +104,10 @@ watchTest("watches report an outage, share one probe, and all resume", async (cl
   const watches = Array.from(
     { length: 20 },
     (_, i) =>
-      client.watch({ keys: ["k", `${i}`] }, {
-        onStatus: ({ connected }) => i === 7 && statuses.push(connected),
-      }),
+      client.watch(
+        { keys: ["k", `${i}`] },
+        { onStatus: ({ connected }) => i === 7 && statuses.push(connected) },
+      ),
   );
   await Promise.all(watches.map(({ ready }) => ready));
   const probes: string[] = [];

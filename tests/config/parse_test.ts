@@ -263,8 +263,8 @@ Deno.test("bootstrap is automatic by default only if every host is a loopback ad
     parseClusterConfig(`[cluster]\n${setting}\n${NODE_1}${NODE_2.replace("127.0.0.1", host)}`, "f").bootstrap;
   for (const host of ["127.0.0.2", "localhost", "::1"]) assertEquals(parse(host), "auto", host);
   for (const host of ["10.0.0.2", "host2", "127.example.com"]) assertEquals(parse(host), "manual", host);
-  assertEquals([parse("host2", 'bootstrap = "auto"'), parse("::1", 'bootstrap = "manual"')], [
-    "auto",
-    "manual",
-  ]);
+  assertEquals(
+    [parse("host2", 'bootstrap = "auto"'), parse("::1", 'bootstrap = "manual"')],
+    ["auto", "manual"],
+  );
 });

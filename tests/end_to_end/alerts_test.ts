@@ -350,9 +350,12 @@ testOnProcesses("alerts on failures that keep being slow, however many quick one
     Array.from(
       { length: STEPS_BEFORE },
       (_, step) =>
-        editScrape(cluster.scrapes[0], (text) =>
-          text.replace(/^(drafty_failed_request_\S+_bucket\{le="0.5"\}) .*/m, `$1 ${step * quickCount}`)
-            .replace(/^(drafty_failed_request_\S+_count) .*/m, `$1 ${step * (quickCount + slowCount)}`)),
+        editScrape(
+          cluster.scrapes[0],
+          (text) =>
+            text.replace(/^(drafty_failed_request_\S+_bucket\{le="0.5"\}) .*/m, `$1 ${step * quickCount}`)
+              .replace(/^(drafty_failed_request_\S+_count) .*/m, `$1 ${step * (quickCount + slowCount)}`),
+        ),
     ).flat();
   await assertAlerts(fail(1_000, 0));
   await assertAlerts(fail(1_000, 1), "DraftySlowFailures");

@@ -14,22 +14,26 @@ function enter(step: string): void {
   if (step === fatalStep) Deno.kill(Deno.pid, "SIGKILL");
 }
 
-await work(client, {
-  plan(topic) {
-    enter("plan");
-    return Array.from({ length: 10 }, (_, index) => `${topic} ${index}`);
+await work(
+  client,
+  {
+    plan(topic) {
+      enter("plan");
+      return Array.from({ length: 10 }, (_, index) => `${topic} ${index}`);
+    },
+    async call(question, { tenant, signal }) {
+      if (question.endsWith(" 5")) enter("call");
+      if (question === "failing 3") throw new NonRetryableError("no such page");
+      if (question === "slow 3") {
+        await Promise.all([once(signal, "abort"), client.put(`started/${tenant}`, "")]);
+        await client.put(`aborted/${tenant}`, "");
+      }
+      return question.toUpperCase();
+    },
+    summarize(answers) {
+      enter("summarize");
+      return answers.join();
+    },
   },
-  async call(question, { tenant, signal }) {
-    if (question.endsWith(" 5")) enter("call");
-    if (question === "failing 3") throw new NonRetryableError("no such page");
-    if (question === "slow 3") {
-      await Promise.all([once(signal, "abort"), client.put(`started/${tenant}`, "")]);
-      await client.put(`aborted/${tenant}`, "");
-    }
-    return question.toUpperCase();
-  },
-  summarize(answers) {
-    enter("summarize");
-    return answers.join();
-  },
-}, { claimTtlMs: 1_500 });
+  { claimTtlMs: 1_500 },
+);

@@ -45,10 +45,10 @@ Deno.test("advanceVersion is idempotent and never lowers the version", () => {
 Deno.test("advanceVersion is bounded, and versions stay exact beyond the bound", () => {
   const machine = createMachine(advance(MAX_ADVANCED_VERSION));
   const tooFar = advance(MAX_ADVANCED_VERSION + 10);
-  assertEquals([machine.requiredLevel(tooFar), decodeResult(apply(machine, 2, tooFar)).status], [
-    Infinity,
-    "rejected",
-  ]);
+  assertEquals(
+    [machine.requiredLevel(tooFar), decodeResult(apply(machine, 2, tooFar)).status],
+    [Infinity, "rejected"],
+  );
   apply(machine, 3, set("a"));
   assertEquals(readVersions(machine), [MAX_ADVANCED_VERSION + 2]);
   assertEquals(firstEvent(machine, MAX_ADVANCED_VERSION).version, MAX_ADVANCED_VERSION + 2);

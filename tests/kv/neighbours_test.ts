@@ -163,10 +163,9 @@ Deno.test("queues, locks and etcd work at the limit of databases, also after a s
   store.claimJobs(1);
   const { digest } = machine;
   machine.restore(Array.from(machine.snapshot(), (page) => page.slice()));
-  assertEquals([machine.digest, machine.itemCount, machine.leaseCounts.locks], [
-    digest,
-    MAX_DATABASES + 1,
-    1,
-  ]);
+  assertEquals(
+    [machine.digest, machine.itemCount, machine.leaseCounts.locks],
+    [digest, MAX_DATABASES + 1, 1],
+  );
   assertEquals(decodeResult(store.apply(create(MAX_DATABASES))).rejection, "tooManyDatabases");
 });

@@ -184,10 +184,10 @@ Deno.test("an enqueue that meets a job leaves the key alone, and may not ask for
       const add = () => store.add("job", { ...options, outcome: { key: "other", ttlMs: 1 } });
       assertEquals((await assertRejects(add, RejectedError)).reason, "otherOutcome");
     }
-    assertEquals([store.machine.view("", bytes("outcome"))!.version, store.readOutcome("other")], [
-      version,
-      undefined,
-    ]);
+    assertEquals(
+      [store.machine.view("", bytes("outcome"))!.version, store.readOutcome("other")],
+      [version, undefined],
+    );
     await store.drain();
     assertEquals(store.readOutcome(), { state: "completed", id });
   }

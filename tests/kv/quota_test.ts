@@ -11,7 +11,7 @@ Deno.test("a store above its quota rejects growth, and accepts everything else",
   let index = 0;
   const fits = (command: Uint8Array) =>
     checkQuotaResult(machine.apply(command, { index: ++index, timeMs: 0, elapsedMs: 0, digest: 0 })) ===
-      undefined;
+    undefined;
   const grant = encodeStoreCommand("grantLease", { ttlMs: 1_000 });
   assert(fits(grant));
   assert(fits(atomic([mutation("set", "a", "1", { ttlMs: 10 })], { database: "db" })));

@@ -134,11 +134,10 @@ Deno.test("a snapshot has the configuration as of its last entry, despite later 
   const snapshot = store.snapshotPages();
   store.apply(membersEntry(2, 6));
   const copy = restored(snapshot);
-  assertEquals([copy.configuration?.index, copy.configuration?.term, copy.configuration?.members[0]?.id], [
-    1,
-    2,
-    5,
-  ]);
+  assertEquals(
+    [copy.configuration?.index, copy.configuration?.term, copy.configuration?.members[0]?.id],
+    [1, 2, 5],
+  );
   copy.apply(membersEntry(2, 6));
   assertEquals([copy.configuration, copy.digest], [store.configuration, store.digest]);
 });

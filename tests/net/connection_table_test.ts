@@ -38,15 +38,18 @@ class Fixture {
       this.details.push(detail);
     };
     const context = createListenerContext({ ...NO_TIMEOUTS, now: () => this.nowMs, after }, { onWarning });
-    this.listener = new Listener({ ...context, capacity }, {
-      name: "client",
-      maxConnections,
-      maxNew,
-      idleTimeoutMs: 60_000,
-      readBuffers: new ReadBuffers({ kib: 1 }),
-      maxBufferedBytes: Infinity,
-      serve: (connection) => this.#last = Object.assign(connection, this.#next),
-    });
+    this.listener = new Listener(
+      { ...context, capacity },
+      {
+        name: "client",
+        maxConnections,
+        maxNew,
+        idleTimeoutMs: 60_000,
+        readBuffers: new ReadBuffers({ kib: 1 }),
+        maxBufferedBytes: Infinity,
+        serve: (connection) => this.#last = Object.assign(connection, this.#next),
+      },
+    );
     this.table = this.listener.table;
     this.listener.listen(this.#port);
   }
@@ -182,11 +185,10 @@ Deno.test(
       fixture.add(`${count}`);
     }
     fixture.table.shedConnections();
-    assertEquals([fixture.table.size, fixture.closed[0], fixture.closed[63]], [
-      6,
-      "1 capacity",
-      "64 capacity",
-    ]);
+    assertEquals(
+      [fixture.table.size, fixture.closed[0], fixture.closed[63]],
+      [6, "1 capacity", "64 capacity"],
+    );
     fixture.add("next");
     assertEquals([fixture.table.size, fixture.closed[64]], [6, "65 capacity"]);
     fixture.nowMs += 50;

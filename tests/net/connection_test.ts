@@ -46,10 +46,10 @@ Deno.test("a turn bounds the packets of all connections, and a single request do
 
 Deno.test("a turn bounds the bytes that are read, and each put of a batch counts", () => {
   const entries = Array(512).fill({ key: Uint8Array.of(1), value: new Uint8Array() });
-  const floods = [[encodeRequests(8, createPut(new Uint8Array(1_000_000))), 3], [
-    encodeRequests(100, { type: "PutManyRequest", ...SESSION, entries }),
-    46,
-  ]] as const;
+  const floods = [
+    [encodeRequests(8, createPut(new Uint8Array(1_000_000))), 3],
+    [encodeRequests(100, { type: "PutManyRequest", ...SESSION, entries }), 46],
+  ] as const;
   for (const [bytes, maxCount] of floods) {
     const port = new ClientPort();
     for (let client = port.connect(), rest = bytes; rest.length > 0 && client.isReading;) {
@@ -159,11 +159,10 @@ Deno.test("read buffers grow while reads fill them, within their counts, and the
   const [first, second, third]: Uint8Array[][] = [[], [], []];
   const read = (held: Uint8Array[], ...kibs: number[]) =>
     kibs.map((kib) => buffers.adapt(held, kib * 1024, true).length / 1024);
-  assertEquals([read(first!, 0, 1, 2, 4), read(second!, 0, 1, 2), read(third!, 0, 1)], [[1, 2, 4, 4], [
-    1,
-    2,
-    2,
-  ], [1, 1]]);
+  assertEquals(
+    [read(first!, 0, 1, 2, 4), read(second!, 0, 1, 2), read(third!, 0, 1)],
+    [[1, 2, 4, 4], [1, 2, 2], [1, 1]],
+  );
   const largest = first![2];
   assertEquals([read(first!, 1), read(second!, 2)], [[2], [4]]);
   assertStrictEquals(second![2], largest);

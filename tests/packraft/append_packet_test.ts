@@ -52,10 +52,10 @@ Deno.test("a failed appendPacket() leaves the writer unchanged", () => {
   for (const packet of invalid) {
     const error = assertThrows(() => appendPacket(writer, packet), PackraftError);
     const alone = assertThrows(() => encodePacket(packet), PackraftError);
-    assertEquals([error.code, error.message.replace(/^.*\d B or/, "")], [
-      alone.code,
-      alone.message.replace(/^.*\d B or/, ""),
-    ]);
+    assertEquals(
+      [error.code, error.message.replace(/^.*\d B or/, "")],
+      [alone.code, alone.message.replace(/^.*\d B or/, "")],
+    );
     assertEquals(writer.finish(), encodePacket(good));
   }
   appendPacket(writer, good);

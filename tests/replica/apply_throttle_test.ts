@@ -82,10 +82,10 @@ Deno.test("a long iteration applies no second batch after its fsync, and request
   fixture.put("w21", 21);
   fixture.effects.length = 0;
   fixture.replica.flush();
-  assertEquals([fixture.effects.includes("sync"), fixture.replica.view().lastApplied], [
-    true,
-    lastApplied + 1,
-  ]);
+  assertEquals(
+    [fixture.effects.includes("sync"), fixture.replica.view().lastApplied],
+    [true, lastApplied + 1],
+  );
   assertEquals(fixture.replica.nextWakeMs() <= fixture.nowMs, true);
 });
 

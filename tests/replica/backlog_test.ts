@@ -208,10 +208,10 @@ Deno.test("a follower with long iterations still detects a dead leader and grant
   follower.feed(30, "outsideQuorum");
   for (let iteration = 0; iteration < 8; iteration++) follower.stall(0);
   const response = follower.receive(3, preVoteRequest(2, 999, 1)).at(-1);
-  assertEquals([response?.type === "PreVoteResponse" && response.rejection, follower.backlog > 0], [
-    "none",
-    true,
-  ]);
+  assertEquals(
+    [response?.type === "PreVoteResponse" && response.rejection, follower.backlog > 0],
+    ["none", true],
+  );
 });
 
 Deno.test("granting a pre-vote writes the delayed entries instead of waiting for the backlog", () => {

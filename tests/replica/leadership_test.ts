@@ -131,9 +131,9 @@ Deno.test("completed reads and writes release their slots", () => {
     // The first acknowledgement commits the no-op, which must precede any read round.
     fixture.acknowledge(round - 1);
     fixture.acknowledge(round);
-    assertEquals([fixture.outcome(`w${round}.3`), fixture.outcome(`r${round}.3`)], [
-      "PutResponse",
-      "GetResponse",
-    ]);
+    assertEquals(
+      [fixture.outcome(`w${round}.3`), fixture.outcome(`r${round}.3`)],
+      ["PutResponse", "GetResponse"],
+    );
   }
 });

@@ -184,10 +184,10 @@ Deno.test("writes during a transfer are rejected as notDone", () => {
   fixture.put("write", 1);
   fixture.sendRequest("change", register(4));
   fixture.replica.flush();
-  assertEquals([fixture.outcome("write"), fixture.outcome("change")], [
-    "noLeader notDone",
-    "noLeader notDone",
-  ]);
+  assertEquals(
+    [fixture.outcome("write"), fixture.outcome("change")],
+    ["noLeader notDone", "noLeader notDone"],
+  );
 });
 
 Deno.test("a failed transfer returns the reason, immediately or after an election timeout", () => {
@@ -260,10 +260,16 @@ Deno.test("pending transfers complete if the old leader is re-elected", () => {
   fixture.wait(200);
   for (const vote of votesFor(3)) fixture.receive(2, vote);
   assertEquals(fixture.replica.view().role, "leader");
-  assertEquals([results, fixture.responses.get("transfer")], [[undefined], [{
-    type: "TransferResponse",
-    leader: 1,
-  }]]);
+  assertEquals(
+    [results, fixture.responses.get("transfer")],
+    [
+      [undefined],
+      [{
+        type: "TransferResponse",
+        leader: 1,
+      }],
+    ],
+  );
 });
 
 Deno.test("an out-of-range node id cannot be registered", () => {

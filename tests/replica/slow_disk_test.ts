@@ -105,11 +105,12 @@ Deno.test("batches that share an fsync persist the latest term and vote, whichev
   const term = { currentTerm: 2, votedFor: 0 };
   const vote = { currentTerm: 2, votedFor: 3 };
   for (
-    const hardStates of [[vote, undefined], [undefined, vote], [term, vote, undefined], [
-      term,
-      undefined,
-      vote,
-    ]]
+    const hardStates of [
+      [vote, undefined],
+      [undefined, vote],
+      [term, vote, undefined],
+      [term, undefined, vote],
+    ]
   ) {
     const written: unknown[] = [];
     const state = createReplicaState({

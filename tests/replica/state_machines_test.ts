@@ -74,11 +74,10 @@ Deno.test("an unknown command is rejected and not logged", () => {
   const { lastLogIndex } = fixture.replica.view();
   const response = fixture.sendRequest("a", submitRequest(1, Uint8Array.of(0, 200, 1)));
   assert(response?.type === "ErrorResponse");
-  assertEquals([response.code, response.outcome, response.reason], [
-    "badRequest",
-    "notDone",
-    "unknownCommand",
-  ]);
+  assertEquals(
+    [response.code, response.outcome, response.reason],
+    ["badRequest", "notDone", "unknownCommand"],
+  );
   golden("unknown-command", response.message);
   assertEquals(fixture.replica.view().lastLogIndex, lastLogIndex);
 });
@@ -116,8 +115,8 @@ Deno.test("a large eager result is discarded and recomputed when it can be sent"
   );
   result = Uint8Array.of(7);
   const [response] = responses;
-  assertEquals([queryResults(response), response?.type === "QueryResponse" && response.appliedIndex], [
-    [[7]],
-    1,
-  ]);
+  assertEquals(
+    [queryResults(response), response?.type === "QueryResponse" && response.appliedIndex],
+    [[[7]], 1],
+  );
 });

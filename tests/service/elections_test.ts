@@ -39,10 +39,13 @@ Deno.test("a cancelled waiter leaves the queue, and the next one still waits for
   const third = await join(2n);
   assertEquals(node.watchCount, 2);
   await second.cancel();
-  assertEquals([first.state, second.state, third.state, await listQueue()], ["won", "cancelled", "waiting", [
-    3n,
-    2n,
-  ]]);
+  assertEquals(
+    [first.state, second.state, third.state, await listQueue()],
+    ["won", "cancelled", "waiting", [
+      3n,
+      2n,
+    ]],
+  );
   await release(3n);
   assertEquals([third.state, node.watchCount], ["won", 0]);
 });

@@ -29,9 +29,15 @@ const MAX_JOBS = 100;
 /** A message is a job's position in the run, plus this once it is repaired. Debounced ones are negative. */
 const REPAIRED = 0.5;
 const FILLER = -Infinity;
-const SCRIPTS: readonly Message["script"][] = [[], [], [], ["throw"], ["postpone"], ["overrun"], [
-  "needRepair",
-]];
+const SCRIPTS: readonly Message["script"][] = [
+  [],
+  [],
+  [],
+  ["throw"],
+  ["postpone"],
+  ["overrun"],
+  ["needRepair"],
+];
 const TIMEOUT_MS = 400;
 /** A real stack is stored with the message, so a seed's run would depend on the checkout's path. */
 const EXPECTED_ERROR = Object.assign(new Error("expected"), { stack: "" });

@@ -64,10 +64,11 @@ for (const [fault, inject] of Object.entries(FAULTS)) {
       write(c);
       const pending = startGet(c, node, "any");
       c.advance(3_000);
-      c.expectEqual("the pending read and the watch", [pending(), watch.endedWith], [
-        "cannotServe",
-        "noLeader",
-      ]);
+      c.expectEqual(
+        "the pending read and the watch",
+        [pending(), watch.endedWith],
+        ["cannotServe", "noLeader"],
+      );
       c.expectEqual(
         "new reads",
         (["any", "stale", "leader"] as const).map((mode) => get(c, node, mode)),

@@ -69,12 +69,10 @@ Deno.test("World.apply() partitions, bridges and heals", () => {
   const world = newWorld();
   world.apply({ kind: "partition", groups: [[1, 2], [2, 3]] });
   const { network } = world;
-  assertEquals([network.isCut(1, 2), network.isCut(2, 3), network.isCut(1, 3), network.isCut(3, 1)], [
-    false,
-    false,
-    true,
-    true,
-  ]);
+  assertEquals(
+    [network.isCut(1, 2), network.isCut(2, 3), network.isCut(1, 3), network.isCut(3, 1)],
+    [false, false, true, true],
+  );
   world.apply({ kind: "heal" });
   assertEquals(network.isCut(1, 3), false);
   assertEquals(world.faultCounts, { partition: 1, heal: 1 });

@@ -238,11 +238,14 @@ Deno.test("each timestamp advances time once, and advanceTime() runs before the 
     const headers = stamp === undefined ? {} : { headers: encodeTimestamp(stamp) };
     state.apply({ ...createEntry(at + 1, "a"), ...headers });
   }
-  assertEquals(contexts, [[1, 1_000, 30], [2, 1_000, 30], [3, 1_000, 80], [4, 2_000, 85], [5, 2_000, 85], [
-    6,
-    2_000,
-    92,
-  ]]);
+  assertEquals(contexts, [
+    [1, 1_000, 30],
+    [2, 1_000, 30],
+    [3, 1_000, 80],
+    [4, 2_000, 85],
+    [5, 2_000, 85],
+    [6, 2_000, 92],
+  ]);
   assertEquals(calls, [[2_000, 85, 4, 3], [2_000, 92, 6, 5]]);
   const copy = new ReplicatedState(new ScriptedMachine());
   copy.restore(state.snapshotPages());
@@ -369,11 +372,10 @@ Deno.test("a later state machine version may change its page format or its diges
   for (const machine of [new OtherPages(), new OtherDigest()]) {
     const state = new ReplicatedState(machine);
     state.restore(stateAfter("a", "b").snapshotPages());
-    assertEquals([machine.last, machine.runs, state.hasDigestMismatch], [
-      "b",
-      2,
-      machine instanceof OtherDigest,
-    ]);
+    assertEquals(
+      [machine.last, machine.runs, state.hasDigestMismatch],
+      ["b", 2, machine instanceof OtherDigest],
+    );
   }
 });
 

@@ -27,11 +27,10 @@ Deno.test("ResultCache behaves like a sorted map, and its copies are independent
         model.push([step, `${i}`]);
         model = model.toSorted(([a], [b]) => a - b);
       }
-      assertEquals([entriesOf(results), results.size, results.lowest], [
-        model,
-        model.length,
-        model[0]?.[0] ?? Infinity,
-      ]);
+      assertEquals(
+        [entriesOf(results), results.size, results.lowest],
+        [model, model.length, model[0]?.[0] ?? Infinity],
+      );
       assertEquals(entriesOf(copy), before);
     }
   }));

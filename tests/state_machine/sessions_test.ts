@@ -68,21 +68,19 @@ Deno.test("once() applies an ordered write only after its predecessor", () => {
   const fixture = new Fixture({});
   assertEquals([fixture.ordered(2, 1), fixture.sessions.clientCount], ["early", 0]);
   assertEquals([fixture.ordered(1, 0), fixture.ordered(3, 2)], ["done", "early"]);
-  assertEquals([fixture.ordered(2, 1), fixture.ordered(3, 2), fixture.ordered(2, 1)], [
-    "done",
-    "done",
-    "done",
-  ]);
+  assertEquals(
+    [fixture.ordered(2, 1), fixture.ordered(3, 2), fixture.ordered(2, 1)],
+    ["done", "done", "done"],
+  );
   assertEquals(fixture.runs, 3);
 });
 
 Deno.test("once() never applies an ordered write that a later one has skipped, unlike an unordered one", () => {
   const fixture = new Fixture({});
-  assertEquals([fixture.ordered(1, 0), fixture.ordered(4, 1), fixture.ordered(3, 1)], [
-    "done",
-    "done",
-    "stale",
-  ]);
+  assertEquals(
+    [fixture.ordered(1, 0), fixture.ordered(4, 1), fixture.ordered(3, 1)],
+    ["done", "done", "stale"],
+  );
   assertEquals(fixture.write(1, 2).kind, "done");
 });
 
@@ -90,11 +88,10 @@ Deno.test("once() does not count a predecessor that was applied as unordered, be
   const fixture = new Fixture({});
   fixture.write(1, 2);
   // Otherwise write 1, which is still being retried, would fail.
-  assertEquals([fixture.ordered(3, 2), fixture.ordered(1, 0), fixture.ordered(3, 1)], [
-    "early",
-    "done",
-    "done",
-  ]);
+  assertEquals(
+    [fixture.ordered(3, 2), fixture.ordered(1, 0), fixture.ordered(3, 1)],
+    ["early", "done", "done"],
+  );
 });
 
 Deno.test("a snapshot holds the order of a session as of its start", () => {

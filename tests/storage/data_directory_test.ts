@@ -222,10 +222,13 @@ Deno.test("a copied directory is detected at every start until the node persists
   appendAndSync(again, persist({ currentTerm: 9, votedFor: 0 }));
   disk.crash();
   const after = open(disk, {}, "copy").storage;
-  assertEquals([after.recovered.diskState, after.recovered.hardState], ["intact", {
-    currentTerm: 9,
-    votedFor: 0,
-  }]);
+  assertEquals(
+    [after.recovered.diskState, after.recovered.hardState],
+    ["intact", {
+      currentTerm: 9,
+      votedFor: 0,
+    }],
+  );
   assertEquals([after.recovered.entries.length, after.report.segments], [1, 3]);
 });
 
@@ -255,11 +258,14 @@ Deno.test("a damaged directory rejects appends until a new incarnation starts", 
   appendAndSync(lost, persist({ currentTerm: 9, votedFor: 0, incarnation: 7 }));
   disk.crash();
   const { recovered } = open(disk).storage;
-  assertEquals([recovered.diskState, recovered.hardState], ["intact", {
-    currentTerm: 9,
-    votedFor: 0,
-    incarnation: 7,
-  }]);
+  assertEquals(
+    [recovered.diskState, recovered.hardState],
+    ["intact", {
+      currentTerm: 9,
+      votedFor: 0,
+      incarnation: 7,
+    }],
+  );
 });
 
 Deno.test("files that an older copy has overwritten are detected as restored", () => {
@@ -541,9 +547,8 @@ Deno.test("logBytes matches the segments on disk, also after compaction and a re
   storage.close();
   const logBytes = onDisk();
   const { storage: again } = open(disk);
-  assertEquals([again.logBytes, again.report.logBytes, again.report.segments], [
-    logBytes,
-    logBytes,
-    files().length,
-  ]);
+  assertEquals(
+    [again.logBytes, again.report.logBytes, again.report.segments],
+    [logBytes, logBytes, files().length],
+  );
 });

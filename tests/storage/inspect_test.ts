@@ -64,18 +64,18 @@ Deno.test("inspectDirectory() describes an intact directory without modifying it
     7,
     7,
   ]]);
-  assertEquals([found.damage, found.tornTail, found.unknown, found.lockProblem, found.copied], [
-    [],
-    undefined,
-    [],
-    undefined,
-    undefined,
-  ]);
+  assertEquals(
+    [found.damage, found.tornTail, found.unknown, found.lockProblem, found.copied],
+    [[], undefined, [], undefined, undefined],
+  );
   assertEquals(found.obsolete, [`d/${segmentName(99)}.tmp`]);
-  assertEquals([found.diskState, found.lastIndex, found.hardState], ["intact", 20, {
-    currentTerm: 20,
-    votedFor: 1,
-  }]);
+  assertEquals(
+    [found.diskState, found.lastIndex, found.hardState],
+    ["intact", 20, {
+      currentTerm: 20,
+      votedFor: 1,
+    }],
+  );
   assertEquals([found.owner?.clusterId, found.owner?.node], ["test-cluster", 2]);
   const records = segments.flatMap((segment) => [...found.records(segment)]);
   const entries = records.flatMap((record) =>
@@ -129,16 +129,15 @@ Deno.test("inspectDirectory() reports the torn tail that recovery would truncate
   const found = inspectDirectory(disk, "d");
   assertEquals([found.damage, found.diskState, found.tornTail?.path], [[], "intact", last.path]);
   const torn = [...found.records(last)].at(-1);
-  assertEquals([torn?.kind, torn?.offset, torn?.bytes], [
-    "torn",
-    found.tornTail?.offset,
-    found.tornTail?.bytes,
-  ]);
+  assertEquals(
+    [torn?.kind, torn?.offset, torn?.bytes],
+    ["torn", found.tornTail?.offset, found.tornTail?.bytes],
+  );
   const { report } = open(disk, OPTIONS).storage;
-  assertEquals([report.truncatedBytes, report.tornTail], [
-    found.tornTail?.bytes ?? -1,
-    found.tornTail?.problem,
-  ]);
+  assertEquals(
+    [report.truncatedBytes, report.tornTail],
+    [found.tornTail?.bytes ?? -1, found.tornTail?.problem],
+  );
 });
 
 Deno.test("inspectDirectory() reports missing segments, unreadable headers, copies and unknown files", () => {

@@ -174,11 +174,10 @@ Deno.test("PageCheck accepts any chunk size and detects every bit flip", () => {
   for (const chunkBytes of [1, 2, 3, 7, 8, 9, 50, body.length]) {
     const check = new PageCheck();
     for (let at = 0; at < body.length; at += chunkBytes) check.push(body.subarray(at, at + chunkBytes));
-    assertEquals([check.isComplete, check.totalBytes, check.checksum], [
-      true,
-      info.totalBytes,
-      info.checksum,
-    ]);
+    assertEquals(
+      [check.isComplete, check.totalBytes, check.checksum],
+      [true, info.totalBytes, info.checksum],
+    );
     golden("trailing-bytes", assertThrows(() => check.push(new Uint8Array(1)), BadSnapshotError).message);
   }
   for (let at = 0; at < body.length; at++) {

@@ -9,11 +9,14 @@ import { button, card, dropdown, findLeader, formatTime, isShown, termClass } fr
 /** @import { NodeState, Part, Recording } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
-const SPEEDS =
-  /** @type {const} */ ([[0.01, "1/100×"], [0.02, "1/50×"], [0.05, "1/20×"], [0.1, "1/10×"], [0.25, "1/4×"], [
-    1,
-    "1×",
-  ]]);
+const SPEEDS = /** @type {const} */ ([
+  [0.01, "1/100×"],
+  [0.02, "1/50×"],
+  [0.05, "1/20×"],
+  [0.1, "1/10×"],
+  [0.25, "1/4×"],
+  [1, "1×"],
+]);
 const MAX_NODES = 7;
 const COPIED_MS = 2_000;
 

@@ -48,9 +48,15 @@ export const CONTROL_FIELDS = {
     "Higher goes first, but never reorders a group.",
   ),
   deduplication: described(
-    object({ id: GROUP, until: { ...STRING, enum: DEDUPLICATION_ENDS } }, {
-      replace: described(BOOLEAN, "A duplicate replaces the job's payload and delay. Needs until: started."),
-    }),
+    object(
+      { id: GROUP, until: { ...STRING, enum: DEDUPLICATION_ENDS } },
+      {
+        replace: described(
+          BOOLEAN,
+          "A duplicate replaces the job's payload and delay. Needs until: started.",
+        ),
+      },
+    ),
     "Adds nothing while a job with this id has not started, or has not finished.",
   ),
 };

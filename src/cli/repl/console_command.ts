@@ -67,13 +67,16 @@ async function runConsole({ args, io, words }: Context<typeof OPTIONS>): Promise
     throw new UsageError("console requires a node: drafty console --node 1");
   }
   const isAttached = args.attached === true;
-  using client = new RpcClient({
-    ...loadCredentials(args),
-    platform,
-    insecure,
-    servers: [target.address],
-    timeoutMs: isAttached ? ATTACHED_TIMEOUT_MS : TIMEOUT_MS,
-  }, { onWaiting: io.terminal === undefined || words.length > 0 ? createWaitNotice(io) : undefined });
+  using client = new RpcClient(
+    {
+      ...loadCredentials(args),
+      platform,
+      insecure,
+      servers: [target.address],
+      timeoutMs: isAttached ? ATTACHED_TIMEOUT_MS : TIMEOUT_MS,
+    },
+    { onWaiting: io.terminal === undefined || words.length > 0 ? createWaitNotice(io) : undefined },
+  );
   const switches = [args.serverMsgs ? "server-msgs on" : [], args.clientMsgs ? "client-msgs on" : []].flat();
   const session = new ConsoleSession(client, switches, io);
   if (words.length > 0) return await runLines(session, [words.join(" ")], io);

@@ -230,11 +230,11 @@ export class Elections {
      * wait.
      */
     const sendLeader = async (): Promise<KeySpan | undefined> => {
-      const { kv, ...found } = await this.#find("oldest", { ...queue, revision }, {
-        ...THROUGH_OUTAGES,
-        stale: revision > 0,
-        signal,
-      });
+      const { kv, ...found } = await this.#find(
+        "oldest",
+        { ...queue, revision },
+        { ...THROUGH_OUTAGES, stale: revision > 0, signal },
+      );
       revision = found.revision;
       if (kv === undefined) return queue;
       if (kv.modRevision !== sentRevision && !await trySend(revision, kv)) return undefined;

@@ -69,9 +69,11 @@ slowTest(
       await response.body?.cancel();
       assertEquals(response.status, 401, path);
     }
-    const outside = [{ request_put: { key: btoa("other") } }, { request_range: ALL_KEYS }, {
-      request_delete_range: ALL_KEYS,
-    }];
+    const outside = [
+      { request_put: { key: btoa("other") } },
+      { request_range: ALL_KEYS },
+      { request_delete_range: ALL_KEYS },
+    ];
     for (const client of clients) {
       await client.json("kv/put", { key, lease: ID }, { authorization: token });
       assertEquals((await client.grpc("lease/timetolive", { ID, keys: true }, { token })).keys, [key]);

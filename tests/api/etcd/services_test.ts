@@ -44,9 +44,12 @@ slowTest("lock waiters survive leader changes, and leave the queue when they giv
   for (const node of [2, 3]) await cluster.stop(node);
   controller.abort();
   await abandoned;
-  assertEquals([(await cluster.get(1, "/livez")).status, await client.grpc("Check")], [200, {
-    status: "SERVING",
-  }]);
+  assertEquals(
+    [(await cluster.get(1, "/livez")).status, await client.grpc("Check")],
+    [200, {
+      status: "SERVING",
+    }],
+  );
   await cluster.start(3, { newCluster: false });
   await client.waitForQueue("job", 2);
   await client.grpc("lock/unlock", { key });

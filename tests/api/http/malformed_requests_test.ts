@@ -17,10 +17,12 @@ testOnLoopback("no route fails on a malformed token or Host header", async () =>
     "POST /v1/txn",
     "POST /",
   ];
-  const malformed = [["localhost", "é"], ["localhost", "a".repeat(MAX_TOKEN_BYTES + 1)], [
-    "localhost:99999",
-    "a",
-  ], ["127.1.2.3.4", "a"]];
+  const malformed = [
+    ["localhost", "é"],
+    ["localhost", "a".repeat(MAX_TOKEN_BYTES + 1)],
+    ["localhost:99999", "a"],
+    ["127.1.2.3.4", "a"],
+  ];
   for (const route of routes) {
     for (const [host, token] of malformed) {
       // fetch() does not send such headers.

@@ -132,10 +132,10 @@ testOnProcesses(
       assertEquals([await status(WRITER), await status(READER), await status(SCOPED)], [200, 403, 403]);
       assertEquals(await status(SCOPED, "watch", fromHex(WATCH_A)), 403);
       assertEquals(await status({ ...WRITER, token: "drafty_unknown" }), 401);
-      assertEquals([await status(READER, "snapshot_read", new Uint8Array()), await status(ADMIN)], [
-        200,
-        200,
-      ]);
+      assertEquals(
+        [await status(READER, "snapshot_read", new Uint8Array()), await status(ADMIN)],
+        [200, 200],
+      );
     }
     await using store = await connect(cluster.servers.map(({ host, port }) => `${host}:${port}`), {
       token: WRITER.token,

@@ -276,10 +276,10 @@ slowTest("the server and its OpenAPI document agree", async () => {
     200,
     `GET /v1/queues/612f62/messages?db=d&key_encoding=hex&state=ready&group=g&cursor=${page.cursor}`,
   );
-  assertEquals([...page.messages, ...rest.messages].map(({ json, priority }) => [json, priority]), [[1, 2], [
-    2,
-    0,
-  ]]);
+  assertEquals([...page.messages, ...rest.messages].map(({ json, priority }) => [json, priority]), [
+    [1, 2],
+    [2, 0],
+  ]);
   assertEquals(
     await call(200, "POST /v1/queues/612f62/purge?db=d&key_encoding=hex", {
       json: { state: "all", group: "g" },

@@ -260,10 +260,11 @@ testOnLoopback(
     const held = await admin.database("shop").lock(name);
     for (const db of [admin, admin.database("shopping")]) assert(await db.tryLock(name));
     const { locks } = await cluster.json("GET /v1/locks");
-    assertEquals(locks.map(({ db, name }: Json) => [db, name]), [[null, name], ["shop", name], [
-      "shopping",
-      name,
-    ]]);
+    assertEquals(locks.map(({ db, name }: Json) => [db, name]), [
+      [null, name],
+      ["shop", name],
+      ["shopping", name],
+    ]);
     for (const db of [app, app.database("shopping")]) {
       await assertRejects(
         () => db.lock(name),

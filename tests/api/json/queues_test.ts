@@ -133,11 +133,10 @@ testOnLoopback("an operation that names a tenant reads or changes only that tena
     is_paused: true,
   });
   const { paused_until, is_full, ready } = await get("stats?tenant=a");
-  assertEquals([Math.round((Date.parse(paused_until) - Date.now()) / 3_600_000), is_full, ready], [
-    1,
-    true,
-    1,
-  ]);
+  assertEquals(
+    [Math.round((Date.parse(paused_until) - Date.now()) / 3_600_000), is_full, ready],
+    [1, true, 1],
+  );
   const queue = await get("stats");
   assertEquals([queue.is_paused, queue.paused_tenants, queue.full_tenants, queue.failed], [false, 1, 1, 3]);
   const tenantsOf = (items: { tenant: string | null }[]) => items.map(({ tenant }) => tenant).sort();
@@ -407,11 +406,10 @@ testOnLoopback(
           await post(path, path === "txn" ? { complete: { ...claim, result } } : { receipt, result });
           const { resultError, ...recorded } = await read("shop/run");
           const isTooLarge = typeof result === "string";
-          assertEquals([recorded.state, recorded.id, recorded.result], [
-            "completed",
-            id,
-            isTooLarge ? undefined : result,
-          ]);
+          assertEquals(
+            [recorded.state, recorded.id, recorded.result],
+            ["completed", id, isTooLarge ? undefined : result],
+          );
           assertEquals(/at most 262144 bytes/.test(resultError), isTooLarge);
         }
       }

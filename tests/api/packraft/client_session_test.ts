@@ -76,10 +76,10 @@ Deno.test("a disconnect during a write ends the streamed response and frees its 
   port.respond(port.request(client), pages);
   client.reset();
   port.respond(late, [result(1)]);
-  assertEquals([pages.next().done, port.clients.capacity.memory.filter(({ bytes }) => bytes !== 0)], [
-    true,
-    [],
-  ]);
+  assertEquals(
+    [pages.next().done, port.clients.capacity.memory.filter(({ bytes }) => bytes !== 0)],
+    [true, []],
+  );
 });
 
 Deno.test("reading pauses while too many requests are in flight", () => {
@@ -115,9 +115,12 @@ Deno.test("an exhausted response pool pauses streamed responses but not small on
   assertEquals([takeIndexes(waiting), generated.count, stalled.isClosed], [[7], 0, false]);
   port.advanceSeconds(1);
   port.drain(waiting);
-  assertEquals([takeIndexes(waiting).length, stalled.isClosed, port.warnings], [PAGE_COUNT, true, [
-    "stalled",
-  ]]);
+  assertEquals(
+    [takeIndexes(waiting).length, stalled.isClosed, port.warnings],
+    [PAGE_COUNT, true, [
+      "stalled",
+    ]],
+  );
 });
 
 Deno.test("a stalled reader is closed after a minute, although it keeps sending, and a slow one is not", () => {

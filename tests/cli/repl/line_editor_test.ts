@@ -53,11 +53,10 @@ editorTest("a line starting with a space is not added to the history", {}, async
 
 editorTest("pasted lines are read one by one, each at its own prompt", {}, async (editor, terminal) => {
   terminal.type("one\rtwo\nthree\r\nfour");
-  assertEquals([await editor.read("1> "), await editor.read("2> "), await editor.read("3> ")], [
-    "one",
-    "two",
-    "three",
-  ]);
+  assertEquals(
+    [await editor.read("1> "), await editor.read("2> "), await editor.read("3> ")],
+    ["one", "two", "three"],
+  );
   terminal.type("\r");
   assertEquals(await editor.read("4> "), "four");
   const lines = ["1> one", "2> two", "3> three", "4> four"];

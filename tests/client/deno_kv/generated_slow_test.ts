@@ -121,9 +121,10 @@ function generateCalls(): fc.Arbitrary<Call[]> {
     call(
       "mutate",
       mostly(
-        fc.record({ type: mostly(anyOf("set", "delete"), "other"), key, value }, {
-          requiredKeys: ["type", "key"],
-        }),
+        fc.record(
+          { type: mostly(anyOf("set", "delete"), "other"), key, value },
+          { requiredKeys: ["type", "key"] },
+        ),
         null,
       ),
     ),
@@ -169,10 +170,15 @@ async function execute(kv: Untyped, [method, ...args]: Call): Promise<unknown> {
 
 async function collectOutcomes(kv: Deno.Kv, calls: Call[]): Promise<unknown> {
   const outcomes = [];
-  const ending: Call[] = [["list", { prefix: [] }], ["close"], ["close"], ["get", ["a"]], ["set", ["a"], 1], [
-    "list",
-    { prefix: [] },
-  ], ["watch", [["a"]]]];
+  const ending: Call[] = [
+    ["list", { prefix: [] }],
+    ["close"],
+    ["close"],
+    ["get", ["a"]],
+    ["set", ["a"], 1],
+    ["list", { prefix: [] }],
+    ["watch", [["a"]]],
+  ];
   for (const call of [...calls, ...ending]) {
     outcomes.push(await execute(kv, call).catch((error) => `throws ${error.constructor.name}`));
   }
@@ -198,11 +204,10 @@ denoKvTest("handles and errors are instances of Deno's classes, and can be inspe
   const atomic = kv.atomic();
   const list = kv.list({ prefix: [] });
   Deno.inspect([kv, atomic, list]);
-  assertEquals([
-    kv instanceof Deno.Kv,
-    atomic instanceof Deno.AtomicOperation,
-    list instanceof Deno.KvListIterator,
-  ], [true, true, true]);
+  assertEquals(
+    [kv instanceof Deno.Kv, atomic instanceof Deno.AtomicOperation, list instanceof Deno.KvListIterator],
+    [true, true, true],
+  );
   kv.close();
   assertThrows(() => kv.close(), Deno.errors.BadResource);
 }, problem);

@@ -136,9 +136,8 @@ for (const read of [GET_ANY, GET_STALE]) {
     const cluster = new FakeCluster();
     cluster.frozen = [1];
     assertEquals(cluster.call(5_000, read), new Array(5_000).fill("done"));
-    const pingCount = cluster.requests.filter(({ type, node }) =>
-      type === "PingRequest" && node === 1
-    ).length;
+    const pingCount =
+      cluster.requests.filter(({ type, node }) => type === "PingRequest" && node === 1).length;
     assert(pingCount <= cluster.now() / 1_000, `${pingCount} pings in ${cluster.now()} ms`);
     assertEquals(cluster.takeRecipients().filter((node) => node === 1).length, 1);
     cluster.frozen = [];

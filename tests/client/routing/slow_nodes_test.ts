@@ -102,10 +102,10 @@ Deno.test("sent writes outlive the client's timeout while earlier ones are ackno
     cluster.workMs = () => cluster.requests.length * 500;
     const results = startWrites(cluster, 20, options);
     cluster.pass(10_100);
-    assertEquals([results.filter((result) => result === "done").length, cluster.requests.length], [
-      doneCount,
-      20,
-    ]);
+    assertEquals(
+      [results.filter((result) => result === "done").length, cluster.requests.length],
+      [doneCount, 20],
+    );
   }
 });
 

@@ -139,10 +139,10 @@ for (const [linkDelayMs, isLimited] of [[1, false], [100, true]] as const) {
       await store.pass(15_000);
       assert(attempts.length > 300, `only ${attempts.length} jobs started`);
       assertEquals(attempts.length < jobCount, isLimited);
-      assertEquals([(await client.queue().stats()).claimed, new Set(attempts)], [
-        attempts.length,
-        new Set([1]),
-      ]);
+      assertEquals(
+        [(await client.queue().stats()).claimed, new Set(attempts)],
+        [attempts.length, new Set([1])],
+      );
       await worker.client.close();
       await listening;
     },

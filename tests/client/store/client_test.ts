@@ -173,12 +173,10 @@ storeTest("a prefix ending in 0xff matches all its keys", async (client) => {
   ];
   for (const key of keys) await client.put(key, "");
   const under = async (...prefix: number[]) => await client.count({ prefix: Uint8Array.from(prefix) });
-  assertEquals([await under(1, 0xff), await under(0xff), await under(0xff, 0xff), await under(1)], [
-    2,
-    1,
-    1,
-    2,
-  ]);
+  assertEquals(
+    [await under(1, 0xff), await under(0xff), await under(0xff, 0xff), await under(1)],
+    [2, 1, 1, 2],
+  );
 });
 
 storeTest("deleteRange() deletes thousands of keys", async (client) => {
@@ -245,10 +243,10 @@ storeTest("a database uses tuple keys and is separate from the plain keys", asyn
   await users.put(["bob"], Uint8Array.of(1));
   await client.put("plain", "x");
   const entries = await users.list().toArray();
-  assertEquals(entries.map(({ keyTuple, data }) => [keyTuple, data]), [[["ada", 1], "Ada"], [
-    ["bob"],
-    Uint8Array.of(1),
-  ]]);
+  assertEquals(entries.map(({ keyTuple, data }) => [keyTuple, data]), [
+    [["ada", 1], "Ada"],
+    [["bob"], Uint8Array.of(1)],
+  ]);
   assertEquals(await users.count({ prefix: ["ada"] }), 1);
   assertEquals(await client.count(), 1);
   assertThrows(() => users.atomic().set("[ada", "x"), RequestError, "not valid JSON");

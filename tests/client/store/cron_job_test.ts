@@ -20,15 +20,19 @@ function startSchedule(
 ) {
   const controller = new AbortController();
   const errors: Error[] = [];
-  const running = runSchedule(client, {
-    name: "report",
-    pattern,
-    timeZone: "UTC",
-    graceMs,
-    signal: controller.signal,
-    onError: (error: Error) => errors.push(error),
-    ...options,
-  }, { now: host.now, sleep: (ms, signal) => pause(host, ms, signal) });
+  const running = runSchedule(
+    client,
+    {
+      name: "report",
+      pattern,
+      timeZone: "UTC",
+      graceMs,
+      signal: controller.signal,
+      onError: (error: Error) => errors.push(error),
+      ...options,
+    },
+    { now: host.now, sleep: (ms, signal) => pause(host, ms, signal) },
+  );
   /** Resolves to the due times of the jobs, in seconds and in the queue's order. */
   const stop = async () => {
     controller.abort();

@@ -140,10 +140,14 @@ virtualTest(
 virtualTest("a database's numbers, bytes and optional fields can be read as text", async (client) => {
   const shop = client.database("shop");
   for (
-    const [value, text] of [[2n ** 64n, "18446744073709551616"], [Uint8Array.of(97), "a"], [{
-      a: 1,
-      b: undefined,
-    }, '{"a":1}']]
+    const [value, text] of [
+      [2n ** 64n, "18446744073709551616"],
+      [Uint8Array.of(97), "a"],
+      [{
+        a: 1,
+        b: undefined,
+      }, '{"a":1}'],
+    ]
   ) {
     await shop.put("k", { value: encodeV8(value), encoding: "v8" });
     assertEquals((await shop.get("k"))?.text, text);
@@ -534,12 +538,14 @@ virtualTest("touch() keeps a key past its first TTL, and revives none", async (c
 virtualTest("a tuple's keyText names the same key", async (client) => {
   const db = client.database();
   for (
-    const key of [["a", "1"], ["a", 1], ["a/1"], ["a", ""], ["[1]"], [
-      1n,
-      Uint8Array.of(0, 255),
-      true,
-      -Infinity,
-    ]]
+    const key of [
+      ["a", "1"],
+      ["a", 1],
+      ["a/1"],
+      ["a", ""],
+      ["[1]"],
+      [1n, Uint8Array.of(0, 255), true, -Infinity],
+    ]
   ) {
     await db.put(key, 0);
     assertEquals((await db.get((await db.get(key))!.keyText))?.keyTuple, key);

@@ -113,10 +113,10 @@ virtualTest("a method that cannot be fenced rejects the option", async (client) 
 virtualTest("a failed condition under a held lock is not a rejection", async (client) => {
   const lock = await client.lock("leader");
   await client.put("n", "1");
-  assertEquals([(await client.put("n", "2", { fence: lock, ifAbsent: true })).ok, lock.isHeld], [
-    false,
-    true,
-  ]);
+  assertEquals(
+    [(await client.put("n", "2", { fence: lock, ifAbsent: true })).ok, lock.isHeld],
+    [false, true],
+  );
 });
 
 virtualTest(

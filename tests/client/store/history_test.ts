@@ -57,10 +57,16 @@ historyTest(
       const watch = db.watch({}, { after: { revision: 0 }, previous: true, signal }).batches();
       const next = async () =>
         (await watch.next()).value?.events.map(({ kind, previous }) => [kind, previous?.text]);
-      assertEquals([await next(), await next()], [[["set", undefined], ["set", undefined]], [[
-        "expired",
-        "2",
-      ]]]);
+      assertEquals(
+        [await next(), await next()],
+        [
+          [["set", undefined], ["set", undefined]],
+          [[
+            "expired",
+            "2",
+          ]],
+        ],
+      );
       return { watch, pending: watch.next() };
     };
     const aborted = await start(stop.signal);

@@ -73,10 +73,10 @@ virtualTest(
     await store.pass(2_000);
     assertEquals(requestCount, 1);
     assertEquals(await readOutcome(client), { state: "completed", id: job.id, result: "paid" });
-    assertEquals([(await client.queue().stats()).completed, (await client.queue("receipts").stats()).ready], [
-      1,
-      1,
-    ]);
+    assertEquals(
+      [(await client.queue().stats()).completed, (await client.queue("receipts").stats()).ready],
+      [1, 1],
+    );
     assertEquals([(await client.get("revenue"))?.text, errors, jobs.length], ["5", [], 1]);
     await client.close();
   },

@@ -354,10 +354,10 @@ lockTest(
     const reason = new Error("shutting down");
     const elected = client.elect("leader", async ({ signal, fencingToken }) => {
       controller.abort(reason);
-      assertEquals([signal.reason, (await client.lockHolder("leader"))?.fencingToken], [
-        reason,
-        fencingToken,
-      ]);
+      assertEquals(
+        [signal.reason, (await client.lockHolder("leader"))?.fencingToken],
+        [reason, fencingToken],
+      );
     }, { signal: controller.signal });
     assertEquals(await elected, undefined);
     assertEquals(await client.lockHolder("leader"), undefined);

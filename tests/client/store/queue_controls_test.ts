@@ -140,10 +140,10 @@ for (const remedy of ["retry", "cancel", "groupConcurrency"] as const) {
       assertEquals(seen.splice(0), ["b1"]);
       await (remedy === "groupConcurrency" ? queue.configure({ groupConcurrency: 2 }) : queue[remedy](a1));
       await store.pass(50);
-      assertEquals([seen, (await queue.stats()).blockedGroups], [
-        remedy === "retry" ? ["a1", "a2"] : ["a2"],
-        0,
-      ]);
+      assertEquals(
+        [seen, (await queue.stats()).blockedGroups],
+        [remedy === "retry" ? ["a1", "a2"] : ["a2"], 0],
+      );
       await client.close();
     },
   );
@@ -164,10 +164,10 @@ virtualTest("a group can be listed in pages and purged, and then leaves nothing"
     await Array.fromAsync(queue.list("ready"), ({ message }) => message),
     numbers.flatMap((number) => [number, -1]),
   );
-  assertEquals([await queue.purge({ group: "a", state: "failed" }), await queue.purge({ group: "a" })], [
-    0,
-    300,
-  ]);
+  assertEquals(
+    [await queue.purge({ group: "a", state: "failed" }), await queue.purge({ group: "a" })],
+    [0, 300],
+  );
   await assertRejects(() => queue.purge({ group: undefined as never }), RequestError, "group");
   assertEquals([await queue.purge({ group: "a\0" }), await queue.purge()], [150, 150]);
   assertEquals(await listKeyKinds(client), []);
@@ -294,14 +294,15 @@ for (const hold of ["pause", "concurrency", "rateLimit"] as const) {
       const [timely, late] = [await claim(), await claim(100)];
       await store.pass(200);
       if (hold === "pause") await queue.pause();
-      else {await queue.configure(
+      else {
+        await queue.configure(
           hold === "concurrency" ? { concurrency: 1 } : { rateLimit: { max: 2, windowMs: 60_000 } },
-        );}
-      assertEquals([await timely!("extend"), await late!("extend"), await late!("acknowledge")], [
-        true,
-        false,
-        true,
-      ]);
+        );
+      }
+      assertEquals(
+        [await timely!("extend"), await late!("extend"), await late!("acknowledge")],
+        [true, false, true],
+      );
     },
   );
 }

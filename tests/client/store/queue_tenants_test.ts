@@ -64,11 +64,10 @@ virtualTest("groups and deduplication ids belong to their tenant", async (client
   assertEquals(tenants, ["a", "b", undefined]);
   assertEquals((await queue.groups()).map(({ tenant }) => tenant), [undefined, "a", "b"]);
   assertEquals((await queue.tenant("b").groups()).map(({ tenant }) => tenant), ["b"]);
-  assertEquals([
-    await queue.purge({ group: "g" }),
-    await queue.tenant("a").purge({ group: "g" }),
-    await queue.purge(),
-  ], [1, 1, 1]);
+  assertEquals(
+    [await queue.purge({ group: "g" }), await queue.tenant("a").purge({ group: "g" }), await queue.purge()],
+    [1, 1, 1],
+  );
   await client.close();
 });
 
@@ -154,10 +153,10 @@ virtualTest("a full tenant rejects a transaction, but not a duplicate or another
   );
   assertEquals([error.reason, await client.get("k")], ["tenantFull", undefined]);
   await enqueueAll(client, "a2 b1 _1 _2 _3");
-  assertEquals([(await queue.enqueue(1, once)).isDuplicate, (await queue.tenant("a").stats()).isFull], [
-    true,
-    true,
-  ]);
+  assertEquals(
+    [(await queue.enqueue(1, once)).isDuplicate, (await queue.tenant("a").stats()).isFull],
+    [true, true],
+  );
   await queue.tenant("a").configure({ maxJobs: 3 });
   await enqueueAll(client, "a3");
 });
@@ -177,12 +176,10 @@ virtualTest("a tenant's jobs can be listed in pages, retried and purged", async 
   stop.abort();
   await listening;
   const { failed, blockedGroups } = await tenant.stats();
-  assertEquals([failed, blockedGroups, await tenant.retryAll(), (await queue.stats()).failed], [
-    55,
-    55,
-    55,
-    55,
-  ]);
+  assertEquals(
+    [failed, blockedGroups, await tenant.retryAll(), (await queue.stats()).failed],
+    [55, 55, 55, 55],
+  );
   assertEquals([await tenant.purge(), (await queue.tenants()).map(({ name }) => name)], [300, ["b"]]);
 });
 

@@ -15,12 +15,11 @@ async function startService(host: VirtualHost, store: VirtualStore) {
     for await (const values of discover(new VirtualHost(store).client, "api/")) seen.push(values.join());
   })();
   await store.pass(100);
-  const running = keepRegistered(host.client, {
-    key: "api/1",
-    value: "up",
-    signal: controller.signal,
-    log: (line) => lines.push(line),
-  }, { sleep: (ms, signal) => pause(host, ms, signal) });
+  const running = keepRegistered(
+    host.client,
+    { key: "api/1", value: "up", signal: controller.signal, log: (line) => lines.push(line) },
+    { sleep: (ms, signal) => pause(host, ms, signal) },
+  );
   await store.pass(100);
   const stop = async () => {
     controller.abort();
@@ -179,9 +178,11 @@ virtualTest("a long outage prints each kind of error once", async (_, host, stor
 });
 
 virtualTest("without a signal, a registration lasts until its client is closed", async (_, host, store) => {
-  const running = keepRegistered(host.client, { key: "api/1", value: "up", log() {} }, {
-    sleep: (ms, signal) => pause(host, ms, signal),
-  });
+  const running = keepRegistered(
+    host.client,
+    { key: "api/1", value: "up", log() {} },
+    { sleep: (ms, signal) => pause(host, ms, signal) },
+  );
   await store.pass(30_000);
   assertEquals((await host.client.get("api/1"))?.text, "up");
   await host.client.close();

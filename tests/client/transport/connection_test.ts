@@ -29,11 +29,14 @@ class Link extends ManualClock implements EventPlatform {
   random = () => 0;
   randomBytes = (count: number) => new Uint8Array(count);
   soon = (run: () => void) => void this.after(0, run);
-  readonly connection: Connection = new Connection({ host: "a", port: 1 }, {
-    platform: this,
-    attemptTimeoutMs: 1_000,
-    cluster: { id: "", uid: "", featureLevel: 0, levelCheckCount: 0 },
-  });
+  readonly connection: Connection = new Connection(
+    { host: "a", port: 1 },
+    {
+      platform: this,
+      attemptTimeoutMs: 1_000,
+      cluster: { id: "", uid: "", featureLevel: 0, levelCheckCount: 0 },
+    },
+  );
 
   connect(_host: string, _port: number, callbacks: ConnectCallbacks): () => void {
     this.#dialer = callbacks;
@@ -105,10 +108,10 @@ Deno.test("a second pause is allowed for only if the node has sent something sin
 Deno.test("a request that gives up while connecting is never sent, but the handshake is", () => {
   for (const [timeoutMs, endMs] of [[500, 500], [5_000, 1_000]]) {
     const link = new Link().send(GET, { timeoutMs }).run(2_000).open().send({ type: "PingRequest" }).run(100);
-    assertEquals([link.outcomes, link.received], [[`unreachable at ${endMs}`], [
-      "HelloRequest",
-      "PingRequest",
-    ]]);
+    assertEquals(
+      [link.outcomes, link.received],
+      [[`unreachable at ${endMs}`], ["HelloRequest", "PingRequest"]],
+    );
   }
 });
 

@@ -154,10 +154,10 @@ browserTest(
     await page.locator(".payload pre", { hasText: "https://acme" }).waitFor();
     await press(page, "Retry all");
     await confirm(page, "Retry all");
-    assertEquals([(await hooks.get(id))?.message, (await hooks.stats()).failed], [
-      { url: "https://acme" },
-      1,
-    ]);
+    assertEquals(
+      [(await hooks.get(id))?.message, (await hooks.stats()).failed],
+      [{ url: "https://acme" }, 1],
+    );
     await press(page, "Configure");
     await page.getByLabel("Concurrency").fill("3");
     await confirm(page, "Configure");

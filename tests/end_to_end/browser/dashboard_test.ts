@@ -171,11 +171,10 @@ browserTest(
       await press(page, "Edit");
       await confirm(page, "Save");
       const after = await read();
-      assertEquals([after?.value, after?.encoding, after?.version === before?.version], [
-        before?.value,
-        before?.encoding,
-        false,
-      ]);
+      assertEquals(
+        [after?.value, after?.encoding, after?.version === before?.version],
+        [before?.value, before?.encoding, false],
+      );
     }
 
     for (const body of ["first", "second"]) await cluster.json("PUT /v1/kv/mode?db=etcd", { body });
@@ -356,10 +355,10 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   await press(page, "New key");
   await dialog.locator("textarea").fill("1");
   for (
-    const [name, problem] of [["docs/", "ends in a slash"], [
-      "[1212161655204048896]",
-      "would become",
-    ]] as const
+    const [name, problem] of [
+      ["docs/", "ends in a slash"],
+      ["[1212161655204048896]", "would become"],
+    ] as const
   ) {
     await dialog.getByRole("textbox", { name: /^Key/ }).fill(name);
     await press(dialog, "Save");
@@ -435,11 +434,10 @@ browserTest("a failed job is found with its error, retried and purged in the das
   await press(page.locator("tr", { hasText: "eve@" }), "Delete");
   await confirm(page, "Delete");
   for (
-    const [within, label, to] of [[page.locator("tr", { hasText: "bob@" }), "Retry", "bob"], [
-      page,
-      "Retry all",
-      "ada",
-    ]] as const
+    const [within, label, to] of [
+      [page.locator("tr", { hasText: "bob@" }), "Retry", "bob"],
+      [page, "Retry all", "ada"],
+    ] as const
   ) {
     const sent = new Promise((resolve) => send = resolve);
     await press(within, label);
@@ -471,11 +469,7 @@ browserTest(
     const orders = client.queue("orders");
     const group = "<b>a&b/c</b>";
     for (const order of [1, 2, 3]) {
-      await orders.enqueue({ order }, {
-        group,
-        priority: 5,
-        backoffScheduleMs: [],
-      });
+      await orders.enqueue({ order }, { group, priority: 5, backoffScheduleMs: [] });
     }
     await orders.configure({ failedRetentionMs: 1_000_000 });
     void orders.listen(() => Promise.reject("expected"), { onError() {} });

@@ -49,11 +49,7 @@ async function assertRetained(db: Client, key: string | string[]): Promise<void>
   assertEquals((await assertRejects(() => db.get(key, { at: { revision: 1 } }), CompactedError)).revision, 2);
   assertEquals((await db.get(key, { at: { revision: 2 } }))?.text, "a");
   assertEquals((await Array.fromAsync(db.history.changes(key))).map(({ text }) => text), ["c", "b", "a"]);
-  assertEquals(await take(watchAfter(db, 2, key), 2), [[3, "a", "b"], [
-    4,
-    "b",
-    "c",
-  ]]);
+  assertEquals(await take(watchAfter(db, 2, key), 2), [[3, "a", "b"], [4, "b", "c"]]);
 }
 
 /** @param last the last revision that the new cluster inherited, which set the key to `text` */
@@ -69,12 +65,10 @@ async function assertAdvanced(db: Client, key: string | string[], last: number, 
     await assertRejects(() => watchAfter(db, revision, key).next(), CompactedError);
   }
   const entry = await db.get(key, { at: { revision: first } });
-  assertEquals([entry?.text, entry?.createRevision, entry?.modRevision, entry?.writeCount], [
-    text,
-    2,
-    last,
-    last - 1,
-  ]);
+  assertEquals(
+    [entry?.text, entry?.createRevision, entry?.modRevision, entry?.writeCount],
+    [text, 2, last, last - 1],
+  );
   await assertRejects(() => db.watch({}, { after: entry?.version }).ready, CompactedError);
   await db.put(key, "new");
   assertEquals(await take(watchAfter(db, first, key), 1), [[first + 1, text, "new"]]);

@@ -123,10 +123,10 @@ testOnProcesses(
         const secret = spec.volumes.find((volume) => volume.name === name)?.secret;
         const steps = secret === undefined
           ? ["mkdir -p lost+found", "chmod -R ug+rw .", "find . -type d -exec chmod g+xs {} +"]
-          : Object.entries(get("Secret", secret.secretName).data).map(([key, value]) =>
-            `mkdir -p ..1; ln -sfn ..1 ..data; ln -sf ..data/${key} .
-          echo ${value} | base64 -d > ${key}; chmod ${secret.defaultMode.toString(8)} ${key}`
-          );
+          : Object.entries(get("Secret", secret.secretName).data).map((
+            [key, value],
+          ) => `mkdir -p ..1; ln -sfn ..1 ..data; ln -sf ..data/${key} .
+          echo ${value} | base64 -d > ${key}; chmod ${secret.defaultMode.toString(8)} ${key}`);
         await sandbox.run(
           `mkdir -p ${pod}/${name}; cd ${pod}/${name}\n${steps.join("\n")}\nchgrp -R ${fsGroup} .`,
         );

@@ -296,10 +296,13 @@ testOnProcesses(
 
 async function checkRateLimits(client: Client): Promise<void> {
   const login = { name: "login", limit: 1, windowMs: 86_400_000 };
-  const limits = [login, login, { ...login, name: "api" }, { ...login, windowMs: 60_000 }, {
-    ...login,
-    limit: 3,
-  }];
+  const limits = [
+    login,
+    login,
+    { ...login, name: "api" },
+    { ...login, windowMs: 60_000 },
+    { ...login, limit: 3 },
+  ];
   assertEquals(await Array.fromAsync(limits, (limit) => admit(client, limit, "ada")), [
     true,
     false,

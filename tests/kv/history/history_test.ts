@@ -242,10 +242,10 @@ slowTest("a lease of any size lists its keys and expires in one revision", async
     count: 1,
   });
   assertEquals((await etcd.range({ ...ALL, countOnly: true, revision })).count, keyCount + 1);
-  assertEquals([(await etcd.keepAlive(id)).ttlSeconds, (await etcd.timeToLive(id, true)).ttlSeconds], [
-    0,
-    -1,
-  ]);
+  assertEquals(
+    [(await etcd.keepAlive(id)).ttlSeconds, (await etcd.timeToLive(id, true)).ttlSeconds],
+    [0, -1],
+  );
 });
 
 Deno.test("history can be enabled on existing keys, and serves ordinary watches after a restart", async () => {
@@ -314,9 +314,12 @@ Deno.test("scopes apply to every key and range, in every branch", async () => {
   for (const [end, single, expected] of [["l", "k1", "ok"], ["m", "l", "forbidden"]] as const) {
     const span = { key, rangeEnd: bytes(end) };
     const range = { from: key, before: span.rangeEnd };
-    const operations: RequestOp[] = [{ range: span }, { deleteRange: span }, {
-      put: { key: bytes(single) },
-    }, { txn: { compare: [{ ...span, target: "value", operator: "less" }] } }];
+    const operations: RequestOp[] = [
+      { range: span },
+      { deleteRange: span },
+      { put: { key: bytes(single) } },
+      { txn: { compare: [{ ...span, target: "value", operator: "less" }] } },
+    ];
     const calls = [
       ...operations.map((each) => etcd.txn({ failure: [{ txn: { failure: [each] } }] })),
       etcd.range(span),
@@ -355,11 +358,12 @@ Deno.test("a client's watch resumes after a partition and reports progress", asy
   let lastVersion = "";
   const batches = Array.fromAsync(watch.batches());
   for (
-    const [name, partitioned, ms] of [["k", false, 50], ["k", true, 50], ["k", false, 30_000], [
-      "x",
-      true,
-      30_000,
-    ]] as const
+    const [name, partitioned, ms] of [
+      ["k", false, 50],
+      ["k", true, 50],
+      ["k", false, 30_000],
+      ["x", true, 30_000],
+    ] as const
   ) {
     reader.partitioned = partitioned;
     [{ version: lastVersion }] = await Promise.all([writer.put(name, "v"), run(ms)]);
@@ -433,18 +437,17 @@ Deno.test("a version that spans an expiry and a write is two revisions", async (
       return apply(command, later);
     };
     const { version } = await db.put("b", "2");
-    assertEquals([
-      await db.count({}, { at: { revision: 3 } }),
-      (await db.get("b", { at: version }))?.modRevision,
-    ], [0, 4]);
+    assertEquals(
+      [await db.count({}, { at: { revision: 3 } }), (await db.get("b", { at: version }))?.modRevision],
+      [0, 4],
+    );
     for (const [after, kind] of [[2, "expired"], [3, "set"]] as const) {
       await using batches = db.watch({}, { after: { revision: after } }).batches();
       const { value } = await batches.next();
-      assertEquals([value?.version, value?.revision, value?.events.map(({ kind }) => kind)], [
-        version,
-        after + 1,
-        [kind],
-      ]);
+      assertEquals(
+        [value?.version, value?.revision, value?.events.map(({ kind }) => kind)],
+        [version, after + 1, [kind]],
+      );
     }
   };
   await Promise.all([scenario(), store.run(1_000, () => {})]);

@@ -28,7 +28,8 @@ Deno.test("queries accept etcd's lease ids only in the database etcd", () => {
     machine.query(encodeStoreQuery("aliasedLeases", { database, alias: 0n, ranges: [] }));
   assertEquals([...listLeases("etcd")].length, 1);
   assertThrows(() => listLeases("tenant"), RangeError);
-  assertEquals([...machine.query(encodeStoreQuery("transaction", compareLease("tenant")))], [
-    INVALID_COMMAND,
-  ]);
+  assertEquals(
+    [...machine.query(encodeStoreQuery("transaction", compareLease("tenant")))],
+    [INVALID_COMMAND],
+  );
 });

@@ -174,11 +174,10 @@ async function runSeed(seed: number): Promise<string[]> {
   }
   await server.run(SETTLE_MS);
   const { internalErrors, leaks } = target;
-  assertEquals({ internalErrors, leaks, isShuttingDown }, {
-    internalErrors: [],
-    leaks: [],
-    isShuttingDown: false,
-  });
+  assertEquals(
+    { internalErrors, leaks, isShuttingDown },
+    { internalErrors: [], leaks: [], isShuttingDown: false },
+  );
   return outcomes;
 }
 

@@ -45,11 +45,10 @@ for (const [name, flood] of Object.entries(FLOODS)) {
     const server = new VirtualServer();
     const client = await server.connect().send(PREFACE, ...flood);
     await server.run(1_000);
-    assertEquals([client.takeFrames().at(-1), client.isClosed, server.usedBytes], [
-      "goaway enhanceYourCalm",
-      true,
-      0,
-    ]);
+    assertEquals(
+      [client.takeFrames().at(-1), client.isClosed, server.usedBytes],
+      ["goaway enhanceYourCalm", true, 0],
+    );
   });
 }
 

@@ -75,10 +75,10 @@ Deno.test("the stream window opens only as the handler reads, and exceeding it c
   await client.send(...fullWindow, ...extraWindow);
   await server.run(100);
   assertEquals(client.takeFrames(), [`1 window ${64 * 16_384}`, `1 window ${STREAM_WINDOW_BYTES}`]);
-  assertEquals([(await client.send(data(1))).takeFrames(), request.isClosed], [
-    ["1 reset flowControlError"],
-    true,
-  ]);
+  assertEquals(
+    [(await client.send(data(1))).takeFrames(), request.isClosed],
+    [["1 reset flowControlError"], true],
+  );
   await assertRejects(() => request.read());
 });
 
@@ -88,18 +88,18 @@ Deno.test("shutdown completes open streams and ignores later ones", async () => 
   const closed = server.listener.close();
   await client.send(requestFrames(1, "/", TOKEN), windowFrame(5, 0));
   await Promise.all([server.run(500), closed]);
-  assertEquals([client.takeFrames(), client.isClosed], [
-    ["1 headers 200", "goaway noError", "1 data 5 end"],
-    true,
-  ]);
+  assertEquals(
+    [client.takeFrames(), client.isClosed],
+    [["1 headers 200", "goaway noError", "1 data 5 end"], true],
+  );
 });
 
 Deno.test("after an early response, a body of known length is discarded and any other is stopped", async () => {
   for (
-    const [headers, last] of [[{ "content-length": "999999" }, "1 window 999999"], [
-      {},
-      "1 reset noError",
-    ]] as const
+    const [headers, last] of [
+      [{ "content-length": "999999" }, "1 window 999999"],
+      [{}, "1 reset noError"],
+    ] as const
   ) {
     const client = await new VirtualServer(hello).connect().send(
       PREFACE,

@@ -98,9 +98,8 @@ Deno.test("records once when a peer stops responding and when it returns, but no
   activity.sent(2, appendRequest({ term: 1 }), true);
   for (nowMs = 10_000; nowMs < 20_000; nowMs += 100) activity.sent(2, appendRequest({ term: 1 }), true);
   for (const _ of [1, 2]) activity.received(2, voteRequest(2));
-  assertEquals(activity.report().events.map(({ kind, peer, wallMs }) => [kind, peer, wallMs]), [[
-    "peerDown",
-    2,
-    10_000,
-  ], ["peerUp", 2, 20_000]]);
+  assertEquals(activity.report().events.map(({ kind, peer, wallMs }) => [kind, peer, wallMs]), [
+    ["peerDown", 2, 10_000],
+    ["peerUp", 2, 20_000],
+  ]);
 });

@@ -89,12 +89,15 @@ Deno.test("keeps the last ten minutes in five-second intervals", () => {
   const { intervals } = fixture.metrics.recent;
   assertEquals(intervals.length, 120);
   const { writes, reads, writeP50Ms, readP50Ms } = intervals.at(-1) ?? {};
-  assertEquals({ writes, reads, writeP50Ms, readP50Ms }, {
-    writes: 50,
-    reads: 0,
-    writeP50Ms: quantileMs(fixture.metrics.latencies.write.buckets, 0.5),
-    readP50Ms: null,
-  });
+  assertEquals(
+    { writes, reads, writeP50Ms, readP50Ms },
+    {
+      writes: 50,
+      reads: 0,
+      writeP50Ms: quantileMs(fixture.metrics.latencies.write.buckets, 0.5),
+      readP50Ms: null,
+    },
+  );
 });
 
 Deno.test("requests that are served immediately all count, although they arrive together", () => {
@@ -131,10 +134,8 @@ Deno.test("an outage shows no writes, and many quick failures do not hide a slow
   fixture.write(500, Array(1_000).fill(NO_LEADER));
   fixture.write(4_500, [NO_LEADER]);
   const { writes, writeP50Ms, failures, slowFailures } = fixture.metrics.recent.intervals.at(-1) ?? {};
-  assertEquals({ writes, writeP50Ms, failures, slowFailures }, {
-    writes: 0,
-    writeP50Ms: null,
-    failures: 1_001,
-    slowFailures: 1,
-  });
+  assertEquals(
+    { writes, writeP50Ms, failures, slowFailures },
+    { writes: 0, writeP50Ms: null, failures: 1_001, slowFailures: 1 },
+  );
 });

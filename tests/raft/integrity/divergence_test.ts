@@ -319,10 +319,10 @@ Deno.test("a diverged learner is notified and not promoted, since as a voter it 
   const cluster = growingCluster(divergedFrom(7));
   cluster.wait(5 * ELECTION_MAX_MS);
   assertEquals(divergences(cluster).slice(0, 2), [[1, 2, 7], [2, 2, 7]]);
-  assertEquals([cluster.findEvents("disputed"), formatMemberIds(cluster.server(1).view.configuration)], [
-    [],
-    "1 2?",
-  ]);
+  assertEquals(
+    [cluster.findEvents("disputed"), formatMemberIds(cluster.server(1).view.configuration)],
+    [[], "1 2?"],
+  );
 });
 
 Deno.test("a learner is promoted only after reporting a matching digest", () => {

@@ -169,11 +169,10 @@ Deno.test("a non-member candidate is rejected with leaderAlive unless its remova
       assert(
         response?.message.type === "PreVoteResponse" || response?.message.type === "RequestVoteResponse",
       );
-      assertEquals([response.to, response.message.voteGranted, response.message.rejection], [
-        4,
-        false,
-        "leaderAlive",
-      ]);
+      assertEquals(
+        [response.to, response.message.voteGranted, response.message.rejection],
+        [4, false, "leaderAlive"],
+      );
       assertEquals(stateOf(server), before);
     }
   }

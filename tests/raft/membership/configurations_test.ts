@@ -50,10 +50,10 @@ Deno.test("advance() keeps only the configurations that can follow the committed
   const later = configurations();
   same.advance(configurationAt(4, 2, VOTERS));
   later.advance(configurationAt(4, 3, VOTERS));
-  assertEquals([same.newest, later.newest], [
-    configurationAt(5, 2, [2, 3, 4]),
-    configurationAt(4, 3, VOTERS),
-  ]);
+  assertEquals(
+    [same.newest, later.newest],
+    [configurationAt(5, 2, [2, 3, 4]), configurationAt(4, 3, VOTERS)],
+  );
 });
 
 Deno.test("compact() drops superseded configurations and keeps the one active at that index", () => {
@@ -101,12 +101,10 @@ Deno.test("advance() replaces earlier configurations and keeps later ones", () =
 Deno.test("isNewer() compares terms first, since a higher index from an earlier term may be truncated", () => {
   const is = (a: [number, number], b: [number, number]) =>
     isNewer(configurationAt(...a, VOTERS), configurationAt(...b, VOTERS));
-  assertEquals([is([5, 2], [9, 1]), is([9, 1], [5, 2]), is([6, 2], [5, 2]), is([5, 2], [5, 2])], [
-    true,
-    false,
-    true,
-    false,
-  ]);
+  assertEquals(
+    [is([5, 2], [9, 1]), is([9, 1], [5, 2]), is([6, 2], [5, 2]), is([5, 2], [5, 2])],
+    [true, false, true, false],
+  );
 });
 
 // ---------------------------------------------------------------------------------------- RaftServer

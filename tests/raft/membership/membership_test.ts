@@ -142,10 +142,13 @@ Deno.test("a moved member keeps its replication progress", () => {
   const before = leader.view.progress?.get(3)?.matchIndex;
   leader.changeMembers(1, move(3, { host: "elsewhere", peerPort: 1, clientPort: 2 }));
   const requests = findSent(leader.settle(), "AppendEntriesRequest").filter(({ to }) => to === 3);
-  assertEquals([before, requests.map(({ message }) => [message.prevLogIndex, message.entries.length])], [1, [[
-    1,
-    1,
-  ]]]);
+  assertEquals(
+    [before, requests.map(({ message }) => [message.prevLogIndex, message.entries.length])],
+    [1, [[
+      1,
+      1,
+    ]]],
+  );
 });
 
 Deno.test("a member advertises its committed address, or an uncommitted one that it listens on", () => {

@@ -189,10 +189,10 @@ Deno.test("a re-registered follower's earlier acknowledgements are ignored", () 
   leader.changeMembers(2, register(3));
   leader.settle();
   leader.receiveDurably(3, late);
-  assertEquals([leader.view.progress?.get(3)?.matchIndex, formatMemberIds(leader.view.configuration)], [
-    0,
-    "1 2 3?",
-  ]);
+  assertEquals(
+    [leader.view.progress?.get(3)?.matchIndex, formatMemberIds(leader.view.configuration)],
+    [0, "1 2 3?"],
+  );
   // Responses to later requests count.
   leader.wait(HEARTBEAT_MS);
   leader.settle();

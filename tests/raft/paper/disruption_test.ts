@@ -149,12 +149,10 @@ Deno.test("a pre-candidate never yields twice in a row, so an unelectable peer c
     server.receiveDurably(1, preVoteRequest(server.view.currentTerm + 1));
     return server.view.role;
   };
-  assertEquals([campaign(), campaign(), campaign(), campaign()], [
-    "follower",
-    "preCandidate",
-    "follower",
-    "preCandidate",
-  ]);
+  assertEquals(
+    [campaign(), campaign(), campaign(), campaign()],
+    ["follower", "preCandidate", "follower", "preCandidate"],
+  );
   assertEquals(campaign(), "follower");
   // Finding a leader resets the alternation.
   server.receiveDurably(1, appendRequest({ term: 4 }));

@@ -289,10 +289,13 @@ Deno.test("§5.2 a leader grants no votes, and only the newer of two concurrent 
 Deno.test("§5.2 a server that steps down within a term keeps its vote", () => {
   const candidate = createCandidate(VOTERS, 3);
   candidate.receiveDurably(2, appendRequest({ term: 3 }));
-  assertEquals([candidate.view.role, candidate.disk.hardState], ["follower", {
-    currentTerm: 3,
-    votedFor: 1,
-  }]);
+  assertEquals(
+    [candidate.view.role, candidate.disk.hardState],
+    ["follower", {
+      currentTerm: 3,
+      votedFor: 1,
+    }],
+  );
   assertEquals(
     candidate.receiveDurably(3, voteRequest(3, 9, 3)).messages,
     toEach([3], voteResponse(3, "alreadyVoted")),

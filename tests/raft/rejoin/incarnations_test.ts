@@ -421,15 +421,14 @@ Deno.test("a registered node with an empty disk joins, catches up and is promote
   assertEquals(four.view.role, "rejoining", "it is not registered");
   cluster.change(1, register(4));
   cluster.wait(10 * HEARTBEAT_MS);
-  assertEquals([formatMemberIds(leader.view.committedConfiguration), four.view.role], [
-    "1 2 3 4",
-    "follower",
-  ]);
-  assertEquals([four.log, four.disk.diskState, four.view.incarnation], [
-    leader.log,
-    "intact",
-    findMember(leader, 4)?.incarnation,
-  ]);
+  assertEquals(
+    [formatMemberIds(leader.view.committedConfiguration), four.view.role],
+    ["1 2 3 4", "follower"],
+  );
+  assertEquals(
+    [four.log, four.disk.diskState, four.view.incarnation],
+    [leader.log, "intact", findMember(leader, 4)?.incarnation],
+  );
 });
 
 Deno.test("replacing a disk causes no election and works while another member is down", () => {
@@ -440,11 +439,10 @@ Deno.test("replacing a disk causes no election and works while another member is
   cluster.wipe(4);
   cluster.wait(2 * ELECTION_MAX_MS);
   const { role, incarnation, lastLogIndex } = cluster.server(4).view;
-  assertEquals([role, incarnation > 0, lastLogIndex], [
-    "follower",
-    true,
-    cluster.server(1).view.lastLogIndex,
-  ]);
+  assertEquals(
+    [role, incarnation > 0, lastLogIndex],
+    ["follower", true, cluster.server(1).view.lastLogIndex],
+  );
   assertEquals([cluster.leaders, cluster.server(1).view.currentTerm], [[1], currentTerm]);
 });
 
@@ -506,11 +504,10 @@ Deno.test("a follower with a rolled-back disk rejoins even if the leader is idle
   cluster.restart(3);
   cluster.wait(4 * ELECTION_MAX_MS);
   const { role, incarnation, lastLogIndex } = three.view;
-  assertEquals([role, incarnation > 0, lastLogIndex], [
-    "follower",
-    true,
-    cluster.server(1).view.lastLogIndex,
-  ]);
+  assertEquals(
+    [role, incarnation > 0, lastLogIndex],
+    ["follower", true, cluster.server(1).view.lastLogIndex],
+  );
   assertEquals(cluster.leaders, [1]);
 });
 
@@ -523,11 +520,10 @@ Deno.test("a re-registered member rejoins with its old directory", () => {
   cluster.restart(3);
   cluster.wait(4 * ELECTION_MAX_MS);
   const { role, incarnation } = cluster.server(3).view;
-  assertEquals([formatMemberIds(cluster.server(1).view.committedConfiguration), role, incarnation > 0], [
-    "1 2 3",
-    "follower",
-    true,
-  ]);
+  assertEquals(
+    [formatMemberIds(cluster.server(1).view.committedConfiguration), role, incarnation > 0],
+    ["1 2 3", "follower", true],
+  );
 });
 
 Deno.test("a new incarnation clears an earlier removal, so the next removal must commit too", () => {

@@ -293,11 +293,10 @@ Deno.test("a lagging restored node neither campaigns nor votes for another laggi
     const [response] = node.receive(3, voteRequest(node.view.currentTerm + 1, lastLogIndex, lastLogTerm));
     return response?.type === "RequestVoteResponse" ? response.rejection : response;
   };
-  assertEquals([requestVote(2, 2), requestVote(3, 2), requestVote(9, 1)], [
-    "logBehind",
-    "logBehind",
-    "logBehind",
-  ]);
+  assertEquals(
+    [requestVote(2, 2), requestVote(3, 2), requestVote(9, 1)],
+    ["logBehind", "logBehind", "logBehind"],
+  );
   assertEquals(requestVote(4, 2), "none");
 });
 

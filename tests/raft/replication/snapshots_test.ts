@@ -81,12 +81,10 @@ function installRequest(fields: Partial<Omit<InstallSnapshotRequest, "type">> = 
 Deno.test("a compacted log keeps its indexes and the term of its base", () => {
   const leader = leaderWithSnapshot();
   const { log } = leader.view;
-  assertEquals([log.base, log.lastIndex, log.termAt(4), log.termAt(3)], [
-    { index: 4, term: 2 },
-    4,
-    2,
-    undefined,
-  ]);
+  assertEquals(
+    [log.base, log.lastIndex, log.termAt(4), log.termAt(3)],
+    [{ index: 4, term: 2 }, 4, 2, undefined],
+  );
   leader.propose(1);
   assertEquals(leader.view.lastLogIndex, 5);
   assertEquals(log.slice(0, 9).map(({ index }) => index), [5]);
@@ -224,12 +222,10 @@ Deno.test("an installed snapshot replaces a log that lacks its last entry", () =
   server.receiveDurably(2, installRequest());
   server.step(INSTALLED);
   const { view } = server;
-  assertEquals([view.log.base, view.lastLogIndex, view.commitIndex, view.lastApplied], [
-    { index: 4, term: 2 },
-    4,
-    4,
-    4,
-  ]);
+  assertEquals(
+    [view.log.base, view.lastLogIndex, view.commitIndex, view.lastApplied],
+    [{ index: 4, term: 2 }, 4, 4, 4],
+  );
   assertEquals(view.log.durableIndex, 4);
   assertEquals(findSent(server.take(), "InstallSnapshotResponse"), [
     { to: 2, message: installResponse({ installed: true }) },

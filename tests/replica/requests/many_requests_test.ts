@@ -32,12 +32,15 @@ Deno.test("PutMany gets one response with the index of each put", () => {
   fixture.replica.flush();
   assertEquals([fixture.responses.size, fixture.replica.status().waitingWrites], [0, 7]);
   fixture.acknowledge(8);
-  assertEquals([...fixture.responses], [
-    ["before", [{ type: "PutResponse", index: 2 }]],
-    ["some", [{ type: "PutManyResponse", indexes: [3, 4, 5] }]],
-    ["more", [{ type: "PutManyResponse", indexes: [6, 7] }]],
-    ["after", [{ type: "PutResponse", index: 8 }]],
-  ]);
+  assertEquals(
+    [...fixture.responses],
+    [
+      ["before", [{ type: "PutResponse", index: 2 }]],
+      ["some", [{ type: "PutManyResponse", indexes: [3, 4, 5] }]],
+      ["more", [{ type: "PutManyResponse", indexes: [6, 7] }]],
+      ["after", [{ type: "PutResponse", index: 8 }]],
+    ],
+  );
   assertEquals(fixture.replica.status().waitingWrites, 0);
 });
 
@@ -65,10 +68,10 @@ Deno.test("PutMany is never split across entries", () => {
   assertEquals(fixture.replica.view().log.slice(1, Infinity).map(({ count }) => count), [300, 300]);
   fixture.acknowledge(301);
   fixture.replica.stop();
-  assertEquals([fixture.outcome("some"), fixture.outcome("more")], [
-    "PutManyResponse",
-    "shuttingDown unknown",
-  ]);
+  assertEquals(
+    [fixture.outcome("some"), fixture.outcome("more")],
+    ["PutManyResponse", "shuttingDown unknown"],
+  );
 });
 
 Deno.test("PutMany is rejected if it is empty, oversized or has out-of-range sequence numbers", () => {

@@ -133,12 +133,10 @@ Deno.test("a stale QueryRequest reports the applied index and age", () => {
     query: encodeQuery("data", {}),
   });
   assert(response?.type === "QueryResponse");
-  assertEquals([response.results.length, response.appliedIndex, response.isAgeKnown, response.ageMs], [
-    1,
-    1,
-    true,
-    7,
-  ]);
+  assertEquals(
+    [response.results.length, response.appliedIndex, response.isAgeKnown, response.ageMs],
+    [1, 1, true, 7],
+  );
 });
 
 Deno.test("a lazy QueryResponse reports the applied index at the time it is read", () => {

@@ -17,10 +17,10 @@ function createLeader(level: number): Fixture {
   fixture.replica.receive(2, acknowledgement(1, 1), { level });
   fixture.wait(10);
   const { configuration, committedConfiguration } = fixture.replica.view();
-  assertEquals([configuration.levels, committedConfiguration.levels], [
-    FEATURE_LEVELS.slice(0, level),
-    undefined,
-  ]);
+  assertEquals(
+    [configuration.levels, committedConfiguration.levels],
+    [FEATURE_LEVELS.slice(0, level), undefined],
+  );
   return fixture;
 }
 

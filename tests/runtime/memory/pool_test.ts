@@ -30,12 +30,10 @@ Deno.test("one token's overdraft and queue do not affect another", () => {
   greedy.adjust(1_000);
   greedy.whenAvailable(() => {});
   normal.adjust(1);
-  assertEquals([greedy.isOverdrawn, greedy.hasWaiters, normal.hasWaiters, normal.canStart(29)], [
-    true,
-    true,
-    false,
-    true,
-  ]);
+  assertEquals(
+    [greedy.isOverdrawn, greedy.hasWaiters, normal.hasWaiters, normal.canStart(29)],
+    [true, true, false, true],
+  );
 });
 
 Deno.test("a waiter is woken by another token's release, a cancellation, or an empty share", () => {

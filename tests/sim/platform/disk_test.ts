@@ -180,12 +180,10 @@ Deno.test("SimDisk injects and counts errors, lying fsyncs and short writes", ()
   const accepted = file.append(ones(100));
   assert(accepted >= 1 && accepted < 100);
   const { syncError, appendError, renameError, shortWrite } = disk.counts;
-  assertEquals({ syncError, appendError, renameError, shortWrite }, {
-    syncError: 2,
-    appendError: 1,
-    renameError: 1,
-    shortWrite: 1,
-  });
+  assertEquals(
+    { syncError, appendError, renameError, shortWrite },
+    { syncError: 2, appendError: 1, renameError: 1, shortWrite: 1 },
+  );
 });
 
 Deno.test("SimDisk flips a given bit, or a random one within the durable bytes", () => {

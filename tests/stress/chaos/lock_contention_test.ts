@@ -38,12 +38,10 @@ Deno.test("FencedResource rejects stale tokens and reports the longest gap betwe
   assertEquals(resource.use({ client: 1, token: "1", known: "2", isHeld: false }), "2");
   nowMs = 900;
   const { grants, rejectedTokens, longestGapMs, violations } = resource;
-  assertEquals({ grants, rejectedTokens, longestGapMs, violations }, {
-    grants: 2,
-    rejectedTokens: 1,
-    longestGapMs: 700,
-    violations: [],
-  });
+  assertEquals(
+    { grants, rejectedTokens, longestGapMs, violations },
+    { grants: 2, rejectedTokens: 1, longestGapMs: 700, violations: [] },
+  );
 });
 
 Deno.test("FencedResource detects concurrent holders and duplicate tokens", () => {

@@ -49,8 +49,8 @@ export class ClusterChecker {
     await this.workstation.run(`
       rm -f stop exit-code; touch acknowledged; count=$(wc -l < acknowledged)
       (set +e; deno run -A --no-config /mnt/writer.js ${
-      this.servers.join(" ")
-    }; echo $? > exit-code) >> acknowledged 2> errors &
+        this.servers.join(" ")
+      }; echo $? > exit-code) >> acknowledged 2> errors &
       until [ -s exit-code ] || [ $(wc -l < acknowledged) -gt $count ]; do sleep 0.2; done`);
     await action();
     assertEquals(

@@ -56,11 +56,15 @@ export class Deployment implements Disposable {
     // The first process to run a script fills Deno's caches, and would keep 65 MB more than the others.
     await draftyCommand(["help"], `${directory}/drafty.js`, FLAGS).output();
     const foreign = await issue(foreignCa, { cluster: CLUSTER, client: "admin" }, [], validity);
-    const deployment = new Deployment(directory, { tls: { ca: ca.cert }, token }, {
-      "wrong token": { tls: { ca: ca.cert }, token: newToken() },
-      "wrong certificate": { tls: { ca: ca.cert, ...foreign } },
-      "wrong CA": { tls: { ca: foreignCa.cert }, token },
-    });
+    const deployment = new Deployment(
+      directory,
+      { tls: { ca: ca.cert }, token },
+      {
+        "wrong token": { tls: { ca: ca.cert }, token: newToken() },
+        "wrong certificate": { tls: { ca: ca.cert, ...foreign } },
+        "wrong CA": { tls: { ca: foreignCa.cert }, token },
+      },
+    );
     addEventListener("unload", deployment.#remove);
     return deployment;
   }

@@ -91,15 +91,18 @@ export class TestRequest implements HttpRequest {
       return new Response(body.slice(), { status, headers });
     }
     const chunks = body[Symbol.asyncIterator]();
-    const stream = new ReadableStream({
-      pull: async (controller) => {
-        const { done, value } = await chunks.next();
-        if (!done) return controller.enqueue(value.slice());
-        this.close();
-        controller.close();
+    const stream = new ReadableStream(
+      {
+        pull: async (controller) => {
+          const { done, value } = await chunks.next();
+          if (!done) return controller.enqueue(value.slice());
+          this.close();
+          controller.close();
+        },
+        cancel: () => this.close(),
       },
-      cancel: () => this.close(),
-    }, { highWaterMark: 0 });
+      { highWaterMark: 0 },
+    );
     return new Response(stream, { status, headers });
   }
 }

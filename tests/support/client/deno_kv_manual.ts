@@ -254,10 +254,11 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
     const pages: unknown[] = [];
     for (const reverse of [false, true]) {
       for (
-        const selector of [{ prefix: ["n"] }, { start: ["n", 1], end: ["n", 6] }, {
-          start: ["m"],
-          end: ["o"],
-        }]
+        const selector of [
+          { prefix: ["n"] },
+          { start: ["n", 1], end: ["n", 6] },
+          { start: ["m"], end: ["o"] },
+        ]
       ) {
         let cursor = "";
         do {

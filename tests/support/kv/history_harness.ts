@@ -54,10 +54,10 @@ export class Harness {
     };
     const result = this.machine.apply(command, context);
     assertEquals(this.#finish(this.replica.apply(command, context)), result);
-    assertEquals([this.machine.digest, this.machine.usedBytes], [
-      this.replica.digest,
-      this.replica.usedBytes,
-    ]);
+    assertEquals(
+      [this.machine.digest, this.machine.usedBytes],
+      [this.replica.digest, this.replica.usedBytes],
+    );
     assertLessOrEqual(result.length, MAX_RESULT_BYTES);
     this.node.store.lastApplied = this.index;
     return result;

@@ -139,9 +139,10 @@ class Bench {
     // Print no "waiting for the cluster" notice for a temporary cluster. The wait is expected, and
     // `drafty explain`, which the notice suggests, would not find that cluster.
     const isQuiet = this.#options.isJson || this.#target.directory !== undefined;
-    using client = new RpcClient({ ...credentials, servers, timeoutMs: connectTimeoutMs }, {
-      onWaiting: isQuiet ? undefined : createWaitNotice(this.#io),
-    });
+    using client = new RpcClient(
+      { ...credentials, servers, timeoutMs: connectTimeoutMs },
+      { onWaiting: isQuiet ? undefined : createWaitNotice(this.#io) },
+    );
     await client.get(benchKey(0));
   }
 

@@ -18,12 +18,10 @@ testOnLoopback("a leader is ready, and /v1/status uses the CLI's field names", a
   const [{ uptime_ms, free_bytes, version, cluster_uid, quota_bytes, ...status }] = JSON.parse(
     (await node.get("/v1/status")).text,
   );
-  assertEquals([typeof uptime_ms, typeof free_bytes, typeof version, typeof cluster_uid], [
-    "number",
-    "number",
-    "string",
-    "string",
-  ]);
+  assertEquals(
+    [typeof uptime_ms, typeof free_bytes, typeof version, typeof cluster_uid],
+    ["number", "number", "string", "string"],
+  );
   assertEquals(typeof quota_bytes, "number"); // depends on the host's memory
   const { term, commit_index: commitIndex } = status;
   assertEquals(status, {

@@ -54,13 +54,16 @@ Deno.test("the chunks of a body without Content-Length are not retained", async 
   const chunk = new Uint8Array(1);
   const sent = Uint8Array.from({ length: 5_000 }, (_, at) => at);
   const rest = [...sent];
-  const body = new ReadableStream({
-    pull(controller) {
-      const byte = rest.shift();
-      if (byte === undefined) controller.close();
-      else controller.enqueue(chunk.fill(byte));
+  const body = new ReadableStream(
+    {
+      pull(controller) {
+        const byte = rest.shift();
+        if (byte === undefined) controller.close();
+        else controller.enqueue(chunk.fill(byte));
+      },
     },
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
   const request = new TestRequest("http://node/", { method: "POST", body });
   const read = await createReader(16 * 1024 * 1024).withBody(request, echo);
   assertEquals([read.toHex(), read.buffer.byteLength], [sent.toHex(), sent.length]);

@@ -82,10 +82,10 @@ Deno.test("large responses wait in order and are built once, unless their client
   assertEquals((await fixture.read(1)).status, 200);
   for (const [read, counts] of [[waiting[0], "0000"], [first, "0100"], [waiting[1], "0110"]] as const) {
     await consume(read);
-    assertEquals([waiting.map(({ buildCount }) => buildCount).join(""), fixture.pool.used], [
-      counts,
-      POOL_BYTES / 2,
-    ]);
+    assertEquals(
+      [waiting.map(({ buildCount }) => buildCount).join(""), fixture.pool.used],
+      [counts, POOL_BYTES / 2],
+    );
   }
 });
 
@@ -134,13 +134,16 @@ Deno.test("a stalled reader is evicted only under contention, and a slow one nev
   const waiting = [await fixture.read(QUOTA_BYTES, stalled.connection), ...await fixture.fill()];
   await fixture.advanceSeconds(12, [...slow, ...waiting]);
   assertMatch(stalled.abortReason ?? "", /unread for 5 s.*limits\.memory_bytes/);
-  assertEquals([waiting.map(({ status }) => status), slow.some(({ isClosed }) => isClosed)], [[
-    503,
-    200,
-    0,
-    0,
-    0,
-  ], false]);
+  assertEquals(
+    [waiting.map(({ status }) => status), slow.some(({ isClosed }) => isClosed)],
+    [[
+      503,
+      200,
+      0,
+      0,
+      0,
+    ], false],
+  );
 });
 
 Deno.test("queued responses are rejected on shutdown", async () => {
@@ -174,12 +177,10 @@ Deno.test("a greedy token's events are limited, and its stalled streams yield to
   const normal = open(NORMAL);
   slow.tryCharge(10_000);
   while (stalled.tryCharge(10_000));
-  assertEquals([
-    normal.tryCharge(10_000),
-    normal.tryCharge(10_000),
-    waiting.tryCharge(100),
-    waiting.tryCharge(10_000),
-  ], [true, true, true, false]);
+  assertEquals(
+    [normal.tryCharge(10_000), normal.tryCharge(10_000), waiting.tryCharge(100), waiting.tryCharge(10_000)],
+    [true, true, true, false],
+  );
   await Promise.all([waiting.acquireEvents(10_000), fixture.advanceSeconds(6, [slow.request as Read])]);
   assertEquals([stalled, slow, normal].map(({ request }) => request.isClosed), [true, false, false]);
 });

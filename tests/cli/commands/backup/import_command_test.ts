@@ -121,11 +121,10 @@ testOnLoopback("the output of list --json imports, in any layout and encoding", 
     const { out, err } = await pipe(target, file, "import");
     assertEquals([out, err], ["imported 2 keys, skipped 1 attached to a lease\n", ""]);
     const [text, binary] = await copy.getMany(["a/1", "a/2"]);
-    assertEquals([text?.text, binary?.value, binary?.expiresAt], [
-      'é "}]\\',
-      Uint8Array.of(0xff),
-      new Date(8.64e15),
-    ]);
+    assertEquals(
+      [text?.text, binary?.value, binary?.expiresAt],
+      ['é "}]\\', Uint8Array.of(0xff), new Date(8.64e15)],
+    );
   }
   assertEquals((await pipe(target, "[]", "import")).out, "imported 0 keys\n");
   assertMatch((await pipe(target, listed.trimEnd().slice(0, -1), "import")).err, /truncated.*closing \]/);
@@ -145,11 +144,10 @@ testOnLoopback("TTLs count from the export, unless the file has no time", async 
   await using cluster = new StoreCluster();
   await using client = await connect(cluster.addresses);
   const HOUR_MS = 3_600_000;
-  const entries = [{ key: "short", value: "", ttl_ms: HOUR_MS }, {
-    key: "long",
-    value: "",
-    ttl_ms: 3 * HOUR_MS,
-  }];
+  const entries = [
+    { key: "short", value: "", ttl_ms: HOUR_MS },
+    { key: "long", value: "", ttl_ms: 3 * HOUR_MS },
+  ];
   const header = { exported_at: new Date(Date.now() - 2 * HOUR_MS).toISOString() };
   const { out } = await pipe(cluster, exportFile(header, ...entries), "import");
   assertEquals(out, "imported 1 key, skipped 1 already expired\n");

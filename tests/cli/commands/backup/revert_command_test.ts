@@ -76,10 +76,10 @@ for (const source of ["history", "a backup"]) {
     const line = `revert --prefix b/ ${source === "history" ? "--to 1" : "--from shop.backup"}`;
     const before = await readAll(client);
     assertMatch((await cluster.run(line.replace("--prefix ", ""))).err, /no key matches.*needs --prefix/);
-    assertEquals([(await cluster.run(line)).exitCode, (await cluster.run(line, answer("no"))).exitCode], [
-      2,
-      1,
-    ]);
+    assertEquals(
+      [(await cluster.run(line)).exitCode, (await cluster.run(line, answer("no"))).exitCode],
+      [2, 1],
+    );
     golden(
       `dry run from ${source}`,
       await cluster.transcript(`${line} --only-missing --dry-run --yes --json`),
@@ -217,10 +217,10 @@ testOnLoopback("a revert from an etcd snapshot changes only its range of the dat
     text += await cluster.transcript(`revert ${options} --yes`);
   }
   golden("an etcd snapshot", text);
-  assertEquals([await readAll(client), await readAll(etcd)], [
-    "plain=new",
-    "a=new b/changed=old b/deleted=old b/orphaned=old b/same=old",
-  ]);
+  assertEquals(
+    [await readAll(client), await readAll(etcd)],
+    ["plain=new", "a=new b/changed=old b/deleted=old b/orphaned=old b/same=old"],
+  );
 });
 
 testOnLoopback("the commands of the undo guide bring a prefix back", async () => {
@@ -306,11 +306,10 @@ slowTest(
     await cluster.stop(1);
     await cluster.start(1, { newCluster: false });
     const restarted = await cluster.json("backup shop.stale --stale");
-    assertEquals([restarted.age_ms, restarted.written_ms / 1_000 >= seconds, await readMetric(1)], [
-      null,
-      true,
-      seconds,
-    ]);
+    assertEquals(
+      [restarted.age_ms, restarted.written_ms / 1_000 >= seconds, await readMetric(1)],
+      [null, true, seconds],
+    );
     assertMatch((await cluster.run("restore shop.stale shop.data")).out, /restored 1 key/);
   },
 );

@@ -316,10 +316,13 @@ netTest(
   (server) =>
     withConfig(server, async (config) => {
       for (
-        const args of [["2", "ping"], ["ping", "2"], ["--node", "2", "ping"], ["2", "get", "k"], [
-          "putrnd",
-          "2",
-        ]]
+        const args of [
+          ["2", "ping"],
+          ["ping", "2"],
+          ["--node", "2", "ping"],
+          ["2", "get", "k"],
+          ["putrnd", "2"],
+        ]
       ) {
         const before = server.connectionCount;
         await run("client", "--config", config, ...args);

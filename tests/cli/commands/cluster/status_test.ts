@@ -334,10 +334,11 @@ statusTest(
     const uid = "0123456789abcdef0123456789abcdef";
     const other = "f".repeat(32);
     for (
-      const [setting, exitCode] of [[`expected_uid = "${uid}"`, 0], [`expected_uid = "${other}"`, 7], [
-        'id = "shop"',
-        7,
-      ]] as const
+      const [setting, exitCode] of [
+        [`expected_uid = "${uid}"`, 0],
+        [`expected_uid = "${other}"`, 7],
+        ['id = "shop"', 7],
+      ] as const
     ) {
       Deno.writeTextFileSync(config, `[cluster]\n${setting}\n${node}`);
       const found = await waitUntilHealthy(config);
@@ -512,10 +513,10 @@ statusTest("status --watch redraws the table, and rejects another cluster", asyn
   const args = ["status", "--watch", "--server", formatServerAddress(first.address)];
   assertEquals(await main([...args, "--timeout", "1s"], io), 2);
   assertEquals(await main(args, io), 0);
-  assertEquals(frames.map((text) => [text.startsWith("\x1b[H"), text.includes("Healthy")]), [[true, false], [
-    true,
-    true,
-  ]]);
+  assertEquals(frames.map((text) => [text.startsWith("\x1b[H"), text.includes("Healthy")]), [
+    [true, false],
+    [true, true],
+  ]);
   Deno.writeTextFileSync(config, `[cluster]\nid = "shop"\n${Deno.readTextFileSync(config)}`);
   assertEquals(await main([...args, "--config", config], io), 7);
 });

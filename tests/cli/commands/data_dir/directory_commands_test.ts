@@ -126,11 +126,16 @@ directoryTest("drafty log lists the members of a configuration entry", async (pa
   const lines = (await run("log", path, "--first", "32", "--json")).out.trim().split("\n");
   const entry = lines.map((line) => JSON.parse(line)).find(({ kind }) => kind === "entry");
   assertSnakeCase(entry);
-  assertEquals([entry.entry, entry.levels, entry.members[1]], [
-    "configuration",
-    ["0.3.0"],
-    { node: 4, host: "127.0.0.1", peer_port: 8004, client_port: 9004, role: "learner" },
-  ]);
+  assertEquals(
+    [entry.entry, entry.levels, entry.members[1]],
+    ["configuration", ["0.3.0"], {
+      node: 4,
+      host: "127.0.0.1",
+      peer_port: 8004,
+      client_port: 9004,
+      role: "learner",
+    }],
+  );
 });
 
 directoryTest("commands detect a mix-up between a node's directory and its parent", async (path) => {

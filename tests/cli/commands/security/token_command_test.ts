@@ -277,8 +277,8 @@ tokenTest("drafty token add grants each --prefix", async (_folder, config) => {
   const token = (...words: string[]) => run("token", ...words, "--json", "--config", config);
   const added = await token("add", "app", "--role", "write", "--prefix", "cron/", "--prefix", '["a,b"]');
   const scopes = [{ database: null, prefix: "cron/" }, { database: "default", prefix: ["a,b"] }];
-  assertEquals([JSON.parse(added.out).scopes, JSON.parse((await token("list")).out)[0].scopes], [
-    [{ prefix: "cron/" }, scopes[1]],
-    scopes,
-  ]);
+  assertEquals(
+    [JSON.parse(added.out).scopes, JSON.parse((await token("list")).out)[0].scopes],
+    [[{ prefix: "cron/" }, scopes[1]], scopes],
+  );
 });

@@ -54,12 +54,10 @@ Deno.test("LatencyHistogram accepts samples outside its bucket range", () => {
 
 Deno.test("an empty LatencyHistogram reports NaN", () => {
   const histogram = new LatencyHistogram();
-  assertEquals([histogram.count, histogram.minMs, histogram.maxMs, histogram.percentileMs(0.5)], [
-    0,
-    NaN,
-    NaN,
-    NaN,
-  ]);
+  assertEquals(
+    [histogram.count, histogram.minMs, histogram.maxMs, histogram.percentileMs(0.5)],
+    [0, NaN, NaN, NaN],
+  );
 });
 
 Deno.test("lowerMedian() handles odd, even and empty inputs", () => {
