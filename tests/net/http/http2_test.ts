@@ -25,6 +25,20 @@ Deno.test("a connection window update gets an immediate reply, at most once per 
   assertEquals(client.text, String.fromCharCode(...windowFrame(7)));
 });
 
+Deno.test("a read that leaves a request unfinished gets an immediate reply", async () => {
+  const server = new VirtualServer(() => new Promise(() => {}));
+  const client = await server.connect().send(PREFACE, OPEN, data(7, FLAG.endStream));
+  const exchange = async (...frames: Uint8Array[]) => {
+    client.takeFrames();
+    return (await client.send(...frames)).text;
+  };
+  const second = (byteCount: number, flags = 0) => frame(FRAME.data, flags, 3, new Uint8Array(byteCount));
+  const headers = frame(FRAME.headers, FLAG.endHeaders, 3, OPEN.subarray(9)); // the same fields
+  assertEquals(await exchange(headers), String.fromCharCode(...windowFrame(7)));
+  assertEquals(await exchange(second(5)), String.fromCharCode(...windowFrame(5)));
+  assertEquals(await exchange(second(3, FLAG.endStream)), "");
+});
+
 function createStreamingEcho(): VirtualServer {
   return new VirtualServer((request) => {
     const trailers = { status: "unset" };
