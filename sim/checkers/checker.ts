@@ -45,6 +45,8 @@ interface NodeRecord extends DiskRecord {
    * writes nothing until it has rejoined, so a power cut can still lose them.
    */
   hasUnsyncedTail?: boolean;
+  /** The first index of the batches that were written but are not durable yet. They replace all from there on. */
+  unsyncedIndex?: number | undefined;
   /**
    * Updates this record with the state that the node recovered at startup. Set while that state is not yet
    * durable (`Recovered.needsPersist`), and called once it is.
@@ -183,7 +185,7 @@ export class Checker {
       this.guard(() => this.#entries.check(node, log, i));
     }
     record.onFirstWrite = () => {
-      record.onFirstWrite = undefined;
+      record.onFirstWrite = record.unsyncedIndex = undefined;
       this.guard(() => this.#votes.check(node, recovered.hardState));
       record.hardState = recovered.hardState;
       record.durable.length = 0;
@@ -248,11 +250,18 @@ export class Checker {
     return this.#applied.slice(0, index).map(({ entry }) => entry);
   }
 
+  /** A node starts to write a batch, which may or may not survive a crash. */
+  onWrite(node: NodeId, { entries: [first] }: Persist): void {
+    const record = this.#recordOf(node);
+    if (first !== undefined) record.unsyncedIndex = Math.min(first.index, record.unsyncedIndex ?? Infinity);
+  }
+
   /** A batch has become durable on a node's disk. */
   onDurable(node: NodeId, persist: Persist): void {
     const record = this.#recordOf(node);
     record.onFirstWrite?.();
     record.hasUnsyncedTail = false;
+    record.unsyncedIndex = undefined;
     if (persist.hardState !== undefined) {
       record.isBlank = false;
       record.hardState = persist.hardState;
@@ -523,7 +532,7 @@ export class Checker {
  * Throws unless a node recovered all its durable state. Returns the entries overwritten by an unsynced batch
  * that survived the crash.
  */
-function checkRecovery(node: NodeId, record: DiskRecord, recovered: Recovered): Entry[] {
+function checkRecovery(node: NodeId, record: NodeRecord, recovered: Recovered): Entry[] {
   const { currentTerm, votedFor } = recovered.hardState;
   const { hardState, durable } = record;
   if (
@@ -549,7 +558,9 @@ function checkRecovery(node: NodeId, record: DiskRecord, recovered: Recovered): 
   const lost = left.find((entry) => !isSameEntry(entry, found(entry)));
   // Installing a snapshot that conflicts with the log discards the entire log.
   const isSuperseded = recovered.snapshot.index > record.snapshotIndex && recovered.entries.length === 0;
-  if (lost !== undefined && found(lost) === undefined && !isSuperseded) {
+  // A batch can start with the same entries that it replaces, if the node had dropped its log as foreign.
+  const isRewritten = recovered.base.index + recovered.entries.length >= (record.unsyncedIndex ?? Infinity);
+  if (lost !== undefined && found(lost) === undefined && !isSuperseded && !isRewritten) {
     throw new Violation(
       "recovery-is-exact",
       `node ${node} recovered entries up to ${recovered.base.index + recovered.entries.length}, ` +

@@ -54,6 +54,7 @@ export class InstrumentedStorage extends ForwardingStorage {
 
   override *append(persist: Persist): DiskTask {
     const changed = this.#hooks.persist?.(persist) ?? persist;
+    this.#checker.onWrite(this.#node, persist);
     yield* super.append(changed);
     this.#written.push(changed);
   }
