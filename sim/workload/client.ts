@@ -286,7 +286,7 @@ export class SimClient {
     const { Policy = RetryPolicy } = this.#world.mutant?.client ?? {};
     const caller = new Caller({
       servers: this.#settings.servers ?? this.#random.shuffled(configuration.servers),
-      cluster: { id: "", uid: configuration.clusterUid, featureLevel: 0, levelCheckCount: 0 },
+      cluster: { id: "", uid: configuration.clusterUid },
       timeoutMs: DEADLINE_MS,
       attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
       oneShot: false,

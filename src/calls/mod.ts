@@ -173,7 +173,6 @@ export {
   createClaimLostError,
   explainOldNode,
   isTransient,
-  levelTooLow,
   REJECTION_MESSAGES,
   toRejectedError,
 } from "./rejections.ts";

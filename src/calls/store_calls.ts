@@ -76,8 +76,6 @@ export interface SubmitOptions extends CallOptions {
    * later ones. For a write that follows a read, and so has no place in that order.
    */
   readonly unordered?: boolean | undefined;
-  /** Lets the write pass `holdWrites()`. For the writes of the call that holds the others back. */
-  readonly passesBarriers?: boolean;
   /**
    * A 16-byte client id for a session of which this is the only write. Any client with the same identity can
    * then retry the write with this id. Retries are deduplicated until the cluster evicts the session.
@@ -141,14 +139,6 @@ export abstract class StoreCalls {
     fields: StoreQueries[Name],
     options?: StreamedReadOptions,
   ): AsyncGenerator<QueryResult, void>;
-
-  /**
-   * Holds back the caller's later writes until the returned function is called, unless the cluster has this
-   * feature level. Only a client's writes have an order, so this base method does nothing.
-   */
-  holdWritesBelow(_level: number): () => void {
-    return () => {};
-  }
 
   /**
    * Commits a transaction exactly once. This base method implements neither `fence` nor `completions`: only a

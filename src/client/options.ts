@@ -196,9 +196,7 @@ function checkedCluster({ id = "", uid = "" }: { readonly id?: string; readonly 
       `cluster.id must be a string of at most ${MAX_CLUSTER_ID_BYTES} bytes, got ${JSON.stringify(id)}`,
     );
   }
-  if (typeof uid === "string" && /^([0-9a-f]{32})?$/.test(uid)) {
-    return { id, uid, featureLevel: 0, levelCheckCount: 0 };
-  }
+  if (typeof uid === "string" && /^([0-9a-f]{32})?$/.test(uid)) return { id, uid };
   throw new RequestError(
     `cluster.uid must be 32 hex digits, got ${JSON.stringify(uid)}`,
   );

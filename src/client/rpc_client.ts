@@ -67,7 +67,6 @@ const SUBMIT_OPTIONS: OptionSchema = {
   ...MACHINE_OPTIONS,
   urgent: "boolean",
   unordered: "boolean",
-  passesBarriers: "boolean",
   requestId: "any",
 };
 const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean", onAge: "function" };
@@ -181,9 +180,8 @@ export class RpcClient {
   /**
    * Submits a state machine command. Resolves to its result and log index once it is applied.
    *
-   * Writes to the key-value store take effect in call order once every node runs 0.3.0 or later, except
-   * those that are `unordered` or `urgent`, or have a `requestId`. A custom state machine's commands are
-   * unordered.
+   * Writes to the key-value store take effect in call order, except those that are `unordered` or `urgent`,
+   * or have a `requestId`. A custom state machine's commands are unordered.
    *
    * At most 1,024 writes or 4 to 16 MiB are in flight; the rest are queued. `urgent` skips the queue, for
    * keepalives. It makes sequence numbers depend on timing, so avoid it in a program that may be rerun with
@@ -199,7 +197,6 @@ export class RpcClient {
     options?: StateMachineCallOptions & {
       readonly urgent?: boolean;
       readonly unordered?: boolean | undefined;
-      readonly passesBarriers?: boolean;
       readonly requestId?: Uint8Array | undefined;
     },
   ): Promise<{ result: Uint8Array; index: number; messages?: readonly Uint8Array[] }> {
@@ -299,26 +296,12 @@ export class RpcClient {
   }
 
   /**
-   * Holds back this client's subsequent writes, except those that are `urgent` or have `passesBarriers`,
-   * until the returned function is called. Their timeouts keep running. A watch uses this to determine its
-   * start version before those writes take effect.
+   * Holds back this client's subsequent writes, except those that are `urgent`, until the returned function
+   * is called. Their timeouts keep running. A watch uses this to determine its start version before those
+   * writes take effect.
    */
   holdWrites(): () => void {
     return this.#writer.barriers.add();
-  }
-
-  /** Like `holdWrites()`, but holds nothing back once the cluster is known to have this feature level. */
-  holdWritesBelow(level: number): () => void {
-    if (this.#cluster.featureLevel < level) this.#cluster.levelCheckCount++;
-    return this.#writer.barriers.add(() => this.#cluster.featureLevel < level);
-  }
-
-  /** Whether the cluster lacks a feature level. It asks with a new handshake, since the level can rise. */
-  async lacksLevel(level: number, options?: CallOptions): Promise<boolean> {
-    if (this.#cluster.featureLevel >= level) return false;
-    this.#cluster.levelCheckCount++;
-    await this.ping(options);
-    return this.#cluster.featureLevel < level;
   }
 
   /** The members of the cluster. Linearizable. */

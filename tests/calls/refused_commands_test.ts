@@ -1,12 +1,12 @@
 /** Queue calls that are refused at first: by an older node, or behind due jobs. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { type ClientRequest, LEVEL, STORE_COMMANDS } from "../../packraft/mod.ts";
+import { type ClientRequest, STORE_COMMANDS } from "../../packraft/mod.ts";
 import { createQueueCalls } from "../../src/calls/mod.ts";
 import { FailedPreconditionError, ForbiddenError, RequestError, RpcCalls } from "../../src/client/mod.ts";
 import { DUE_MESSAGES } from "../../src/kv/results.ts";
 import { unknownCommand } from "../../src/replica/requests/responses.ts";
 import { createRejection } from "../../src/service/requests/mod.ts";
-import { VirtualHost, virtualTest } from "../support/client/virtual_store.ts";
+import { virtualTest } from "../support/client/virtual_store.ts";
 import { FakeNode } from "../support/service/fake_node.ts";
 
 const UNKNOWN = unknownCommand("drafty", new Uint8Array());
@@ -32,28 +32,14 @@ Deno.test("a follower's own callers are told to upgrade an older leader, unless 
   await assertRejects(() => service.command("grantLease", { ttlMs: 0 }), RequestError);
 });
 
-/** Refuses the first `count` purges, as 0.3.0 does while it moves due jobs. Calls `onPurge` for each. */
-function refusePurges(count: number, onPurge: (clientId: string) => void = () => {}) {
+/** Refuses the first `count` purges, as unordered ones are while due jobs move. Calls `onPurge` for each. */
+function refusePurges(count: number, onPurge: (clientId: string) => void) {
   return (request: ClientRequest) => {
     if (request.type !== "SubmitRequest" || request.command[1] !== STORE_COMMANDS.purge.number) return;
     onPurge(request.clientId.toHex());
     return count-- > 0 ? NOT_YET : undefined;
   };
 }
-
-virtualTest("later writes wait for a purge that is repeated, and do not time out", async (_, __, store) => {
-  const host = new VirtualHost(store, 1, { timeoutMs: 1_000 });
-  host.responseDelayMs = 100;
-  const queue = host.client.queue();
-  await queue.enqueue("earlier", { delayMs: 60_000 });
-  store.intercept = refusePurges(30);
-  const [count, { id }] = await Promise.all([
-    queue.purge({ state: "delayed" }),
-    queue.enqueue("later", { delayMs: 60_000 }),
-  ]);
-  assertEquals([count, (await queue.get(id))?.state], [1, "delayed"]);
-  await host.client.close();
-});
 
 virtualTest("a repeated purge follows the same new request ids on each call", async (_, host, store) => {
   const queue = createQueueCalls(new RpcCalls(host.rpc, host), "", "jobs");
@@ -64,38 +50,3 @@ virtualTest("a repeated purge follows the same new request ids on each call", as
   }
   assertEquals([new Set(ids).size, ids.slice(0, 3)], [3, ids.slice(3)]);
 });
-
-virtualTest(
-  "a client that has connected during an upgrade pipelines purges after it",
-  async (client, host, store) => {
-    const measureRoundTrips = async () => {
-      const startMs = host.now();
-      await Promise.all(Array.from({ length: 20 }, () => client.queue().purge({ state: "ready" })));
-      return Math.round((host.now() - startMs) / 100);
-    };
-    host.responseDelayMs = 99;
-    store.featureLevel = LEVEL.orderedPurges - 1;
-    assertEquals(await measureRoundTrips(), 20);
-    store.featureLevel = LEVEL.orderedPurges;
-    assertEquals([await measureRoundTrips(), await measureRoundTrips()], [3, 1]);
-  },
-);
-
-virtualTest(
-  "a denied completion asks for an upgrade only while the cluster is too old",
-  async (client, _, store) => {
-    const stop = new AbortController();
-    const errors: unknown[] = [];
-    await client.queue().enqueue("job");
-    await client.queue().listen(async (_message, job) => {
-      store.intercept = ({ type }) =>
-        type === "SubmitRequest" ? createRejection("forbidden", "denied") : undefined;
-      for (store.featureLevel of [LEVEL.outcomes - 1, LEVEL.outcomes]) {
-        await client.atomic().complete(job).commit().catch((error) => errors.push(error.constructor));
-      }
-      store.intercept = undefined;
-      stop.abort();
-    }, { signal: stop.signal });
-    assertEquals(errors, [FailedPreconditionError, ForbiddenError]);
-  },
-);

@@ -73,7 +73,7 @@ export class FakeCluster implements EventPlatform {
       attemptTimeoutMs: 1_000,
       oneShot,
       onWaiting,
-      cluster: { id: "", uid: "", featureLevel: 0, levelCheckCount: 0 },
+      cluster: { id: "", uid: "" },
       onRedirect: undefined,
       platform: this,
     });

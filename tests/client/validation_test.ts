@@ -52,8 +52,6 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     console: [""],
     createSuccessor: null,
     holdWrites: null,
-    holdWritesBelow: null,
-    lacksLevel: null,
     describeWait: null,
     recentFailures: null,
     close: null,

@@ -213,15 +213,13 @@ async function purgeDueJobs(run: Run, timeoutMs: number, disturb = () => {}) {
 
 const IN_ORDER = { purged: DUE_COUNT, left: SUCCESSOR_COUNT };
 
-for (const level of [LEVEL.orderedPurges - 1, LEVEL.orderedPurges]) {
-  slowTest(`at level ${level}, the writes behind a purge that is put off wait for it`, async () => {
-    const { counts, logged, waitMs } = await purgeDueJobs(new Run(3, level), SHORT_TIMEOUT_MS);
-    assertEquals(counts, IN_ORDER);
-    assertGreater(logged.purges, 4);
-    assertGreater(waitMs, SHORT_TIMEOUT_MS);
-    assertLessOrEqual(logged.successors, 2 * SUCCESSOR_COUNT);
-  });
-}
+slowTest("the writes behind a purge that is put off wait for it", async () => {
+  const { counts, logged, waitMs } = await purgeDueJobs(new Run(3), SHORT_TIMEOUT_MS);
+  assertEquals(counts, IN_ORDER);
+  assertGreater(logged.purges, 4);
+  assertGreater(waitMs, SHORT_TIMEOUT_MS);
+  assertLessOrEqual(logged.successors, 2 * SUCCESSOR_COUNT);
+});
 
 slowTest("a purge that is put off keeps its place when the leader dies", async () => {
   const run = new Run(3);

@@ -41,12 +41,10 @@ import { Place, WriteOrder } from "./write_order.ts";
 
 /** Builds the request and parses the response for one kind of write. `subject` is the key or command. */
 export interface WriteKind<Result> {
-  /** Whether writes of this kind overtake the client's queued writes. If so, they must be `unordered`. */
+  /** Whether writes of this kind overtake queued writes and barriers. If so, they must be `unordered`. */
   readonly urgent?: boolean;
   /** Whether writes of this kind are exempt from the order of the client's calls. */
   readonly unordered?: boolean;
-  /** Whether writes of this kind are exempt from the write barriers. */
-  readonly passesBarriers?: boolean;
   createRequest(
     session: WriteSession,
     subject: Uint8Array,
@@ -83,12 +81,11 @@ export const DELETE: WriteKind<{ found: boolean; index: number }> = {
 
 export function submitTo(
   machine: MachineField,
-  { urgent = false, unordered = false, passesBarriers = false }: SubmitOptions = {},
+  { urgent = false, unordered = false }: SubmitOptions = {},
 ): WriteKind<SubmitResult> {
   return {
     urgent,
     unordered: unordered || urgent,
-    passesBarriers: passesBarriers || urgent,
     createRequest: ({ clientId, sequence, acknowledgedUpTo }, command) => ({
       type: "SubmitRequest",
       clientId,
@@ -340,7 +337,7 @@ export class Write<Result> implements OrderedWrite, CallHandler {
     this.sizeBytes = subject.length + value.length;
     // Deferred writes are not enqueued yet, or they could fill the session's window of in-flight writes and
     // block those that are exempt, such as lease renewals.
-    const isDeferred = this.#writer.barriers.isBlocking && !this.#kind.passesBarriers;
+    const isDeferred = this.#writer.barriers.isBlocking && !this.#kind.urgent;
     if (isDeferred) this.#writer.defer(this, () => this.#enqueue());
     else this.#enqueue();
   }
@@ -417,14 +414,13 @@ export class Write<Result> implements OrderedWrite, CallHandler {
 
 interface Barrier {
   released: boolean;
-  readonly isNeeded: () => boolean;
   readonly sends: Set<() => void>;
 }
 
 /**
  * Orders a client's writes after the reads that determine where its new watches start. Sending the read first
  * is not enough: a linearizable read may include a concurrent write, and the watch would then skip that
- * write. A purge also keeps its place with a barrier, unless the cluster is known to keep it.
+ * write.
  *
  * A write waits only for the barriers that precede it, so a steady stream of new watches cannot starve it.
  */
@@ -435,14 +431,9 @@ export class WriteBarriers {
     return this.#barriers.length > 0;
   }
 
-  /**
-   * Adds a barrier and returns the idempotent function that releases it.
-   *
-   * @param isNeeded is asked now, and again when the barrier before it is released, which sends its write
-   */
-  add(isNeeded = () => true): () => void {
-    if (!isNeeded()) return () => {};
-    const barrier: Barrier = { released: false, isNeeded, sends: new Set() };
+  /** Adds a barrier and returns the idempotent function that releases it. */
+  add(): () => void {
+    const barrier: Barrier = { released: false, sends: new Set() };
     this.#barriers.push(barrier);
     return () => {
       barrier.released = true;
@@ -450,7 +441,6 @@ export class WriteBarriers {
         for (const send of first.sends) send();
         this.#barriers.shift();
         first = this.#barriers.first;
-        if (first !== undefined) first.released ||= !first.isNeeded();
       }
     };
   }

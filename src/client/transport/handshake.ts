@@ -27,10 +27,6 @@ export const HELLO_ID = "0";
 export interface ExpectedCluster {
   readonly id: string;
   uid: string;
-  /** The highest feature level that a node has reported. The cluster may have reached a higher one since. */
-  featureLevel: number;
-  /** Raising this makes each connection repeat its handshake before its next request, to learn the level. */
-  levelCheckCount: number;
 }
 
 /**
@@ -51,7 +47,6 @@ export class Handshake {
    * again.
    */
   #isUidDue = false;
-  #levelCheckCount = 0;
 
   constructor(cluster: ExpectedCluster, token: TokenSource) {
     this.#cluster = cluster;
@@ -81,11 +76,11 @@ export class Handshake {
   }
 
   /**
-   * Whether the client has learned the cluster's uid on another connection, or wants to know its feature
-   * level, so that the handshake must be sent again before the next request.
+   * Whether the client has learned the cluster's uid on another connection, so that the handshake must be
+   * sent again before the next request.
    */
   get isOutdated(): boolean {
-    return this.#sharedUid !== this.#cluster.uid || this.#levelCheckCount !== this.#cluster.levelCheckCount;
+    return this.#sharedUid !== this.#cluster.uid;
   }
 
   /**
@@ -100,7 +95,6 @@ export class Handshake {
     const { id, uid } = this.#cluster;
     this.#sharedUid = uid;
     this.#isUidDue = false;
-    this.#levelCheckCount = this.#cluster.levelCheckCount;
     appendPacket(unsent, {
       family: "request",
       envelope: { transactionId: HELLO_ID },
@@ -129,9 +123,7 @@ export class Handshake {
    */
   handleResponse(response: ClientResponse): void {
     this.#hasResponse = true;
-    if (response.type !== "HelloResponse") return;
-    this.#cluster.featureLevel = Math.max(this.#cluster.featureLevel, response.levels?.length ?? 0);
-    if (this.#cluster.uid !== "") return;
+    if (response.type !== "HelloResponse" || this.#cluster.uid !== "") return;
     this.#sharedUid = this.#cluster.uid = response.clusterUid;
     this.#isUidDue = response.clusterUid === "";
   }

@@ -61,7 +61,7 @@ class FakeNode extends FakeTime {
       timeoutMs,
       attemptTimeoutMs,
       oneShot: false,
-      cluster: { id: "", uid: "", featureLevel: 0, levelCheckCount: 0 },
+      cluster: { id: "", uid: "" },
       onRedirect: undefined,
       platform: toEventPlatform(this),
     });

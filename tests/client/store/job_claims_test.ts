@@ -1,12 +1,8 @@
 /** Transactions that complete a job, and writes that a job fences, with the real store on virtual time. */
 import { assert, assertEquals, assertInstanceOf, assertRejects } from "@std/assert";
-import { FEATURE_LEVELS, LEVEL } from "../../../packraft/mod.ts";
 import {
   ClaimLostError,
   type Client,
-  connect,
-  FailedPreconditionError,
-  ForbiddenError,
   type Job,
   type ListenOptions,
   NonRetryableError,
@@ -16,8 +12,6 @@ import {
   RequestError,
   RetryLaterError,
 } from "../../../src/client/mod.ts";
-import { StoreCluster } from "../../support/client/store_cluster.ts";
-import { testOnLoopback } from "../../support/loopback.ts";
 import { VirtualHost, type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
 
 const OUTCOME = { key: "outcome", ttlMs: 600_000 };
@@ -367,43 +361,4 @@ virtualTest("a job must be this client's, in this database", async (client, _, s
     }
   }
   await client.close();
-});
-
-testOnLoopback("a denied claim asks for an upgrade, but only while the nodes are too old", async () => {
-  await using cluster = new StoreCluster();
-  let level = LEVEL.outcomes - 1;
-  cluster.nodes[0]!.handleHello = () => {
-    return {
-      type: "HelloResponse",
-      node: 1,
-      clusterId: "",
-      clusterUid: "ab".repeat(16),
-      levels: FEATURE_LEVELS.slice(0, level),
-    };
-  };
-  await using client = await connect(cluster.addresses[0]!, { timeoutMs: 20_000 });
-  await client.queue().enqueue("job");
-  const job = await new Promise<Job>((resolve) =>
-    startWorker(client, (job) => (resolve(job), new Promise(() => {})))
-  );
-  cluster.intercept = (request) =>
-    request.type === "SubmitRequest" && new TextDecoder().decode(request.command).includes("key")
-      ? {
-        type: "ErrorResponse",
-        code: "forbidden",
-        outcome: "notDone",
-        retryAfterMs: 0,
-        message: "no",
-        reason: "",
-      }
-      : undefined;
-  for (const write of Object.values(WRITES)) {
-    assertEquals(
-      (await assertRejects(() => write(client, job), FailedPreconditionError)).reason,
-      "levelTooLow",
-    );
-  }
-  await assertRejects(() => client.atomic().set("key", "1").commit(), ForbiddenError);
-  level++;
-  await assertRejects(() => WRITES.complete!(client, job), ForbiddenError);
 });

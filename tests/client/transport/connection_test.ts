@@ -34,7 +34,7 @@ class Link extends ManualClock implements EventPlatform {
     {
       platform: this,
       attemptTimeoutMs: 1_000,
-      cluster: { id: "", uid: "", featureLevel: 0, levelCheckCount: 0 },
+      cluster: { id: "", uid: "" },
     },
   );
 

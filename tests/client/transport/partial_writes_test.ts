@@ -34,7 +34,7 @@ async function sendSlowly(address: Route, keys: readonly Uint8Array[]) {
   const connection = new Connection(address, {
     platform,
     attemptTimeoutMs: 1_000,
-    cluster: { id: "", uid: "", featureLevel: 0, levelCheckCount: 0 },
+    cluster: { id: "", uid: "" },
   });
   const limits = fixedLimits(0, 1_000);
   for (let i = 0; i < keys.length || socket.isWriting; i++) {
