@@ -8,6 +8,7 @@ export {
   decodeTupleKey,
   encodeTupleKey,
   type KeyPart,
+  prefixRange,
   tryDecodeTupleKey,
   type TupleKey,
   tuplePrefixRange,
@@ -50,6 +51,7 @@ export {
   type QueuePart,
   type QueueSection,
   type QueueState,
+  resolveOutcomeKey,
   toQueueState,
   type TurnKind,
 } from "./queue_keys.ts";

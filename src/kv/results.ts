@@ -57,10 +57,10 @@ export function encodeRejection(rejection: MutationRejection, mutation = 0): Uin
   return encodeResult({ status: "rejected", rejection, mutation });
 }
 
-/** The rejection of a change to a message that has a dead-letter key which the sender may not write. */
-export function encodeDeniedKeyResult(key: Uint8Array): Uint8Array {
+/** A rejection that names the key which is its cause. */
+export function encodeKeyRejection(rejection: AtomicResult["rejection"], key: Uint8Array): Uint8Array {
   shared.reset();
-  shared.raw(encodeResult({ status: "rejected", rejection: "deadLetterKeys" }));
+  shared.raw(encodeResult({ status: "rejected", rejection }));
   DENIED_KEY.write(shared, key.subarray(0, MAX_DENIED_KEY_BYTES));
   return shared.finish();
 }

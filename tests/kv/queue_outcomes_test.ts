@@ -7,6 +7,7 @@ import {
   LEVEL,
   MAX_LAPSES,
   NO_JOB_RESULT,
+  QUEUE_DATABASE,
 } from "../../packraft/mod.ts";
 import {
   createEnqueue,
@@ -17,6 +18,7 @@ import {
   QuotaExceededError,
   RejectedError,
 } from "../../src/calls/mod.ts";
+import { queueKeyPrefix, tuplePrefixRange } from "../../src/encodings/mod.ts";
 import { KeyValueMachine, requiredCommandLevel } from "../../src/kv/mod.ts";
 import { bytes } from "../support/kv/commands.ts";
 import { type ClaimedJob, DirectQueue, textPayload } from "../support/kv/direct_queue.ts";
@@ -27,9 +29,25 @@ const DEBOUNCE = { deduplication: { id: "d", until: "started", replace: true } }
 const toResult = (json: string): JobResult => ({ json: bytes(json), error: "" });
 
 class Store extends DirectQueue {
-  readOutcome(key = "outcome") {
+  readWhole(key = "outcome") {
     const value = this.machine.get(bytes(key));
     return value && JSON.parse(new TextDecoder().decode(value));
+  }
+
+  /** Leaves out the fields that every outcome has. */
+  readOutcome(key?: string) {
+    const outcome = this.readWhole(key);
+    for (const name of ["queue", "endedAt"]) delete outcome?.[name];
+    return outcome;
+  }
+
+  /** Enqueues a job, and lets its claims lapse until it has failed. Resolves to its last delivery. */
+  async failByLapses(options: EnqueueOptions): Promise<ClaimedJob & { id: string }> {
+    const id = await this.add("job", options);
+    let job: ClaimedJob | undefined;
+    for (let count = 0; count < MAX_LAPSES; count++, this.pass(10)) [job] = await this.claim(1, 10, true);
+    assertEquals((await this.queue.find(id))?.state, "failed");
+    return { ...job!, id };
   }
 
   /** Enqueues a job with an outcome, and claims it. */
@@ -43,8 +61,8 @@ class Store extends DirectQueue {
     await this.queue.consume({ updates, results: [{ position: 0, ...result }] });
   }
 
-  async fail({ record: { id }, claim }: ClaimedJob, error: string): Promise<void> {
-    await this.queue.update({ action: "failPermanently", id, claim, error });
+  async fail({ record: { id }, claim }: ClaimedJob, error: string, summary?: JobResult): Promise<void> {
+    await this.queue.update({ action: "failPermanently", id, claim, error }, 0, undefined, summary);
   }
 
   /** Commits a transaction that needs a job's claim, and resolves to its rejection or else its status. */
@@ -123,11 +141,7 @@ Deno.test("a failed outcome has no stack trace, is pending after a retry, and ou
 
 Deno.test("a job whose claims keep lapsing has failed", async () => {
   const store = new Store();
-  await store.add("job", OUTCOME);
-  for (let count = 0; count < MAX_LAPSES; count++) {
-    await store.claim(1, 10, true);
-    store.pass(10);
-  }
+  await store.failByLapses(OUTCOME);
   assertEquals(store.readOutcome().state, "failed");
 });
 
@@ -261,15 +275,148 @@ Deno.test("a transaction completes its job once, and a failed check leaves the j
   assertEquals([await store.drain(), (await store.queue.stats()).completed], ["next", 2]);
 });
 
-Deno.test("a job that has failed by lapsing is pending again if its last worker turns out to be alive", async () => {
-  for (const action of ["extend", "release", "postpone"] as const) {
+const LATE_USES = [
+  "acknowledge",
+  "extend",
+  "release",
+  "releaseToFront",
+  "postpone",
+  "fail",
+  "complete",
+] as const;
+
+/** Resolves to whether the store has accepted it. */
+async function useLate(store: Store, job: ClaimedJob, use: typeof LATE_USES[number]): Promise<boolean> {
+  return use === "complete" ? await store.commit(job, true) === "done" : await job.settle(use, 10);
+}
+
+Deno.test("a lapsed claim changes nothing about a failure that someone may have acted on", async () => {
+  const failAfterLapse = async (store: Store) => {
+    const id = await store.add("job");
+    const [slow] = await store.claim(1, 10);
+    store.pass(10);
+    await store.fail((await store.claim())[0]!, "no");
+    return { ...slow!, id };
+  };
+  const failures = [
+    failAfterLapse,
+    (store: Store) => store.failByLapses(OUTCOME),
+    (store: Store) => store.failByLapses({ keysIfUndelivered: ["refund"] }),
+  ];
+  for (const [number, fail] of failures.entries()) {
+    for (const use of LATE_USES) {
+      const store = new Store();
+      const job = await fail(store);
+      const read = async () => [await store.queue.find(job.id), store.readWhole()];
+      const before = await read();
+      assertEquals([await useLate(store, job, use), await read()], [false, before], `${number} ${use}`);
+      assert(await store.queue.changeOne("retry", job.id));
+      assertEquals(await store.drain(), "job");
+    }
+  }
+});
+
+Deno.test("a job that has failed by lapsing, and told nobody, comes back if its last worker is alive", async () => {
+  for (const use of LATE_USES) {
     const store = new Store();
-    const { id } = await store.start({}, 10);
-    let job: ClaimedJob | undefined;
-    for (let count = 1; store.pass(10), count < MAX_LAPSES; count++) [job] = await store.claim(1, 10, true);
-    assertEquals(store.readOutcome().state, "failed");
-    await job!.settle(action, 10);
-    assertEquals(store.readOutcome(), { state: "pending", id }, action);
+    const job = await store.failByLapses({ group: "g" });
+    assertEquals(await store.commit(job, false), "claimLost");
+    assertEquals([await useLate(store, job, use), (await store.queue.stats()).failed], [true, 0], use);
+  }
+});
+
+Deno.test("below the level of final failures, a lapsed claim revives a job and its outcome", async () => {
+  const store = new Store();
+  store.machine.getFeatureLevel = () => LEVEL.finalFailures - 1;
+  const job = await store.failByLapses(OUTCOME);
+  assertEquals([await useLate(store, job, "complete"), await useLate(store, job, "release")], [false, true]);
+  assertEquals(store.readWhole(), { state: "pending", id: job.id });
+});
+
+Deno.test("a claimed job shows whether its claim directly follows one that lapsed", async () => {
+  for (const between of [undefined, "release", "postpone", "fail"] as const) {
+    const store = new Store();
+    const first = await store.start({ backoffScheduleMs: [0] }, 10);
+    store.pass(10);
+    if (between) await (await store.claim())[0]!.settle(between);
+    const [next] = await store.claim();
+    assertEquals(next!.record.deliveries.lateClaim, between ? 0 : first.claim, between);
+    assertEquals([await store.commit(first, false), await first.settle("release")], ["claimLost", false]);
+    await next!.settle("release");
+    assertEquals((await store.claim())[0]!.record.deliveries.attempts, between === "fail" ? 2 : 1);
+  }
+});
+
+Deno.test("an outcome names its queue, and the time at which it became final", async () => {
+  const store = new Store();
+  const job = await store.start();
+  const fields = { id: job.id, queue: "jobs" };
+  assertEquals(store.readWhole(), { state: "pending", ...fields });
+  store.pass(234);
+  await store.fail(job, "no");
+  assertEquals(store.readWhole(), {
+    state: "failed",
+    ...fields,
+    endedAt: "1970-01-01T00:00:01.234Z",
+    error: "no",
+  });
+  await store.queue.retryAll();
+  assertEquals(store.readWhole(), { state: "pending", ...fields });
+});
+
+Deno.test("an outcome that began below its level ends in a full store, and admits any earlier job", async () => {
+  const store = new Store();
+  store.machine.getFeatureLevel = () => LEVEL.outcomeDetails - 1;
+  const job = await store.start();
+  store.machine.getFeatureLevel = () => LEVEL.outcomeDetails;
+  store.fill();
+  await store.fail(job, "no");
+  const { state, queue, firstId } = store.readWhole();
+  assertEquals([state, queue, firstId], ["failed", "jobs", "0".repeat(20)]);
+});
+
+Deno.test("a failed outcome has the worker's summary of the error, if that is a string", async () => {
+  const cases = [
+    [LEVEL.outcomeDetails, '"Error: due\\n  at noon"', "Error: due\n  at noon"],
+    [LEVEL.outcomeDetails, "{}", "all of it"],
+    [LEVEL.outcomeDetails - 1, '"summary"', "all of it"],
+  ] as const;
+  for (const [level, json, expected] of cases) {
+    const store = new Store();
+    store.machine.getFeatureLevel = () => level;
+    const job = await store.start();
+    await store.fail(job, "all of it", toResult(json));
+    assertEquals(store.readOutcome().error, expected);
+    assertEquals((await store.queue.find(job.id))?.record.deliveries.lastError, "all of it");
+  }
+});
+
+Deno.test("the last enqueue of a transaction takes a shared key", async () => {
+  for (
+    const [level, position] of [[LEVEL.outcomeDetails, "0001"], [LEVEL.outcomeDetails - 1, "0000"]] as const
+  ) {
+    const store = new Store();
+    store.machine.getFeatureLevel = () => level;
+    const mutations = ["z", "a"].map((queue) => createEnqueue("", queue, textPayload(""), OUTCOME));
+    await store.write({ database: "", checks: [], mutations });
+    assertEquals(store.readOutcome().id.slice(-4), position);
+  }
+});
+
+Deno.test("deleting queues cancels their pending outcomes", async () => {
+  const range = { database: QUEUE_DATABASE, ...tuplePrefixRange(queueKeyPrefix("")) };
+  for (const name of ["dropDatabase", "deleteRange"] as const) {
+    const store = new Store();
+    await store.fail(await store.start({ outcome: { key: "failed", ttlMs: 5_000 } }), "no");
+    await store.start({ outcome: { key: "claimed", ttlMs: 5_000 } });
+    await store.add("job", { outcome: { key: "delayed", ttlMs: 5_000 }, delayMs: 1, tenant: "t" });
+    const mutations = ["a", "z"].map((queue) =>
+      createEnqueue("", queue, textPayload(""), queue === "z" ? OUTCOME : {})
+    );
+    await store.write({ database: "", checks: [], mutations });
+    await store.command(name, range);
+    const states = ["failed", "claimed", "delayed", "outcome"].map((key) => store.readOutcome(key).state);
+    assertEquals([states, store.listParts()], [["failed", "cancelled", "cancelled", "cancelled"], []], name);
   }
 });
 
@@ -306,7 +453,7 @@ Deno.test("a job can hand its deduplication id, its outcome and its tenant's las
   await assertRejects(() => store.commit(job, true, { mutations: [successor, another] }), QuotaExceededError);
   assertEquals(await store.commit(job, true, { mutations: [successor] }), "done");
   const id = await store.add("duplicate", options);
-  assertEquals([store.readOutcome(), id === job.id], [{ state: "pending", id }, false]);
+  assertEquals([store.readOutcome(), id === job.id], [{ state: "pending", id, firstId: job.id }, false]);
   assertEquals([await store.drain(), store.follower.digest], ["successor", store.machine.digest]);
 });
 

@@ -1,6 +1,6 @@
 /** Concurrent writes of the real client share their round trips, and a purge keeps its place among them. */
 import { assertEquals, assertGreater, assertLess, assertLessOrEqual } from "@std/assert";
-import { FEATURE_LEVELS, LEVEL, STORE_COMMANDS } from "../../packraft/mod.ts";
+import { FEATURE_LEVELS, STORE_COMMANDS } from "../../packraft/mod.ts";
 import { addressAt } from "../../sim/bootstrap.ts";
 import { SETTINGS } from "../../sim/dsl/scenario.ts";
 import type { Mutant } from "../../sim/mutant.ts";

@@ -6,14 +6,12 @@
 import { type Atomic, compareBytes, type JobClaim, QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { isSameId, QueueKeys } from "../../encodings/mod.ts";
 import type { Database } from "../engine/databases.ts";
+import { acceptsLapsedClaim } from "./lapses.ts";
 import { findStoredQueue } from "./reads.ts";
 import type { State } from "./space.ts";
 import { QueueTransitions } from "./transitions.ts";
 
-/**
- * Whether a delivery has lost its claim. One that has lapsed still fences until its message is claimed again,
- * and can complete the message even after that, as it could acknowledge it.
- */
+/** Whether a delivery has lost the claim that a transaction needs. */
 export function isClaimLost(
   state: State,
   database: string,
@@ -21,10 +19,9 @@ export function isClaimLost(
 ): boolean {
   const stored = findStoredQueue(state, QueueKeys.of(database, queue));
   const location = stored?.find(id);
-  if (!stored || !location || location.section === "failed" || claim === 0) return true;
+  if (!stored || !location) return true;
   if (location.section === "claimed" && location.order === claim) return false;
-  const { lapsedClaims, lateClaim } = stored.readDeliveries(location);
-  return completes ? !lapsedClaims.includes(claim) : lateClaim !== claim;
+  return !acceptsLapsedClaim(stored, location, claim, completes ? "complete" : "fence");
 }
 
 /** The claims with which a transaction completes messages of this queue, each message once. */

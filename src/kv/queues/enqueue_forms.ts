@@ -1,0 +1,97 @@
+/**
+ * Decodes the enqueues of a transaction, and checks their form and feature level.
+ *
+ * @module
+ */
+import {
+  ByteReader,
+  decodeQueueMessage,
+  type EnqueuedMessage,
+  LEVEL,
+  MAX_DEDUPLICATED_ENQUEUES,
+  MAX_QUEUE_KEY_BYTES,
+  MAX_USER_KEY_BYTES,
+  type MessageControls,
+  type MessageId,
+  type Mutation,
+  QUEUE_MESSAGE,
+  type QueueMessage,
+  type Replacement,
+} from "../../../packraft/mod.ts";
+import { isSubqueued } from "./subqueues.ts";
+
+/** A decoded `enqueue` mutation. */
+export interface Enqueue {
+  /** The id of the message that it adds, if it adds one. */
+  readonly id: MessageId;
+  readonly mutation: Mutation;
+  readonly message: QueueMessage;
+  /** The encoded `message`. */
+  readonly body: Uint8Array;
+  /** The size of the message with its controls. */
+  readonly sizeBytes: number;
+  readonly controls: MessageControls | undefined;
+  readonly replacement: Replacement | undefined;
+}
+
+let lastEncoded: Uint8Array | undefined;
+let lastMessage: EnqueuedMessage | undefined;
+
+/**
+ * Decodes an enqueue's message, or returns the last result. Most transactions have one enqueue, and the
+ * checks of its form and of its level and the plan all need it.
+ */
+function decodeMessage({ value }: Mutation): EnqueuedMessage | undefined {
+  if (value !== lastEncoded) lastMessage = decodeQueueMessage(lastEncoded = value);
+  return lastMessage;
+}
+
+/** Whether a transaction's enqueues are well-formed, and its result has space for all possible duplicates. */
+export function areValidEnqueues(mutations: readonly Mutation[]): boolean {
+  let deduplicatedCount = 0;
+  let incrementCount = 0;
+  for (const mutation of mutations) {
+    const { kind, key, lease } = mutation;
+    if (kind === "increment") incrementCount++;
+    if (kind !== "enqueue") continue;
+    const message = decodeMessage(mutation);
+    if (message === undefined || key.length > MAX_QUEUE_KEY_BYTES || lease !== 0) return false;
+    const { controls, replacement } = message;
+    if (controls === undefined) continue;
+    const hasId = controls.deduplicationId.length > 0;
+    if (hasId || replacement !== undefined) deduplicatedCount++;
+    const hasOptions = hasId || isSubqueued(controls) || controls.outcome !== undefined;
+    if (controls.sequence !== 0 || controls.outcome?.ttlMs === 0) return false;
+    if (controls.outcome?.isPrefix && controls.outcome.key.length > MAX_USER_KEY_BYTES) return false;
+    // A change by id has no options, and any other replacement is of a message that has not started.
+    if (replacement?.ids.length ? hasOptions : !hasOptions) return false;
+    if (replacement?.ids.length === 0 && !(hasId && controls.until === "started")) return false;
+  }
+  return deduplicatedCount === 0 || deduplicatedCount + incrementCount <= MAX_DEDUPLICATED_ENQUEUES;
+}
+
+/** The feature level that the enqueues among a transaction's mutations need. */
+export function findEnqueueLevel(mutations: readonly Mutation[]): number {
+  let level = 0;
+  for (const mutation of mutations) {
+    const message = mutation.kind === "enqueue" ? decodeMessage(mutation) : undefined;
+    if (message?.controls === undefined) continue;
+    const { controls: { outcome, tenant }, replacement } = message;
+    level = Math.max(
+      level,
+      replacement || tenant.length > 0 ? LEVEL.tenants : LEVEL.queueControls,
+      replacement?.checksum === undefined ? 0 : LEVEL.conditionalUpdates,
+      outcome === undefined ? 0 : outcome.isPrefix ? LEVEL.outcomePrefixes : LEVEL.outcomes,
+    );
+  }
+  return level;
+}
+
+export function decodeEnqueue(mutation: Mutation, id: MessageId): Enqueue {
+  const message = decodeMessage(mutation)!;
+  const { controls, replacement } = message;
+  const reader = new ByteReader(mutation.value);
+  if (controls !== undefined) QUEUE_MESSAGE.read(reader);
+  const body = controls ? mutation.value.subarray(0, reader.offset) : mutation.value;
+  return { id, mutation, message, body, sizeBytes: mutation.value.length, controls, replacement };
+}
