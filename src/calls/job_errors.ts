@@ -41,6 +41,23 @@ export function formatJobError(error: unknown): string {
 }
 
 /**
+ * The name and message of what a handler has thrown. It is for the job's producer, so it has no stack, cause
+ * or other field: those often hold a request with its credentials.
+ */
+export function summarizeJobError(error: unknown): string {
+  if (Object(error) !== error) return String(error);
+  try {
+    const { name, message } = error as Partial<Error>;
+    if (typeof message === "string") {
+      return Error.prototype.toString.call({ name: typeof name === "string" ? name : undefined, message });
+    }
+  } catch {
+    // A getter has thrown, so there is no message.
+  }
+  return "the handler threw an object that is not an Error";
+}
+
+/**
  * Returns an error's `cause`, or else the first error of an `AggregateError`. Node reports a failed
  * connection as an `AggregateError` without a message.
  */

@@ -97,11 +97,13 @@ export {
 export {
   boundsToDelete,
   checkedDatabase,
+  decodeKey,
   type DeleteSelector,
   type Key,
   keyBounds,
   keyBytes,
   nextKey,
+  quoteKey,
   type Selector,
   SELECTOR_OPTIONS,
   selectorBounds,
@@ -125,11 +127,12 @@ export {
   createEnqueue,
   encodePayload,
   ENQUEUE_OPTIONS,
+  type EnqueueMutation,
   type EnqueueOptions,
   type OutcomeOptions,
 } from "./enqueues.ts";
 export { formatJobError, RetryLaterError } from "./job_errors.ts";
-export { addClaims, encodeJobResult } from "./job_results.ts";
+export { addClaims, encodeErrorSummary, encodeJobResult, encodeRequestResult } from "./job_results.ts";
 export {
   checkedQueueState,
   createQueueCalls,
@@ -199,6 +202,7 @@ export {
   describeKind,
   describeType,
   formatValue,
+  type HasResult,
   isFenced,
   isRecord,
   isSignal,

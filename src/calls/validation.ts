@@ -165,7 +165,15 @@ export interface WriteOptions extends CallOptions {
 }
 
 /** The `Job` that `listen()` passes to a handler. A copy of it will not do. */
-export type JobHandle = { readonly id: string; readonly attempt: number; readonly signal: AbortSignal };
+export type JobHandle<Result = unknown> =
+  & { readonly id: string; readonly attempt: number; readonly signal: AbortSignal }
+  & HasResult<Result>;
+
+/** Carries the type of a queue's results to the calls that check or return one. */
+export interface HasResult<Result> {
+  /** For the type checker only. It is never set. */
+  readonly "~result"?: Result;
+}
 
 /** The options of a read. */
 export interface ReadOptions extends CallOptions {

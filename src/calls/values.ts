@@ -3,13 +3,15 @@
  *
  * @module
  */
-import { type Encoding, hasPlainKeys } from "../../packraft/mod.ts";
+import { type Encoding, hasPlainKeys, MAX_VALUE_BYTES } from "../../packraft/mod.ts";
 import { encodeJsonAsV8, encodeU64, encodeV8, isU64, type Sliced, toSerializable } from "../encodings/mod.ts";
 import { Entry } from "./entry.ts";
 import { formatCause, RequestError } from "./errors.ts";
 import { checkedValue, isBytes } from "./inputs.ts";
 
 const ENCODINGS: ReadonlySet<unknown> = new Set<Encoding>(["bytes", "v8", "u64"]);
+/** Up to this size, a value that is too large is still encoded, so that the error can give its size. */
+const MAX_MEASURED_BYTES = 8 * MAX_VALUE_BYTES;
 
 /** A value with an explicit encoding. */
 export interface EncodedValue {
@@ -89,7 +91,7 @@ export function encodeData(encoding: DataEncoding, value: unknown): EncodedValue
   try {
     serialized = encoding === "v8"
       ? encodeV8(toSerializable(value, "v8", "value"))
-      : JSON.stringify(toSerializable(value, "json", "value"));
+      : JSON.stringify(toSerializable(value, "json", "value", MAX_MEASURED_BYTES));
   } catch (error) {
     throw new RequestError(`cannot serialize the value: ${formatCause(error)}`, "notJson");
   }

@@ -21,11 +21,19 @@ const LEAF_TYPES = new Set(["Date", "RegExp", "ArrayBuffer", "Boolean", "Number"
  * shared and circular references are kept.
  *
  * @param name starts the path in an error, as in `message.items[0].price`
+ * @param maxJsonBytes for JSON, the size beyond which to give up. JSON repeats a shared object, so a few
+ * dozen that share their children would otherwise exhaust the memory. A value may still turn out to be
+ * larger.
  * @throws {TypeError} for a function, a symbol, a Buffer, a class instance without `toJSON()`, or a type that
- * the format lacks
+ * the format lacks, or a value that is too large
  */
-export function toSerializable(value: unknown, format: "json" | "v8", name: string): unknown {
-  return new Copier(format).copy(value, name);
+export function toSerializable(
+  value: unknown,
+  format: "json" | "v8",
+  name: string,
+  maxJsonBytes = Infinity,
+): unknown {
+  return new Copier(format, maxJsonBytes).copy(value, name);
 }
 
 class Copier {
@@ -37,8 +45,13 @@ class Copier {
   readonly #copies = new Map<object, unknown>();
   readonly #path: string[] = [];
 
-  constructor(format: "json" | "v8") {
+  readonly #maxJsonBytes: number;
+  /** A lower bound for the size of the JSON text so far. */
+  #jsonBytes = 0;
+
+  constructor(format: "json" | "v8", maxJsonBytes: number) {
     this.#isJson = format === "json";
+    this.#maxJsonBytes = maxJsonBytes;
   }
 
   copy(value: unknown, field: string): unknown {
@@ -54,12 +67,20 @@ class Copier {
       this.#reject(`a ${typeof value}; remove it`);
     }
     if (!this.#isJson) return value;
+    if (typeof value === "string") this.#countJson(value.length);
     if (typeof value === "number" && !Number.isFinite(value)) {
       this.#rejectForJson(`${value}`, "null or a string");
     }
     // JSON has no bigints, but allow one if the application has defined `BigInt.prototype.toJSON`.
     if (typeof value === "bigint" && !hasToJson(Object(value))) this.#rejectForJson("a bigint", "a string");
     return value;
+  }
+
+  #countJson(bytes: number): void {
+    if ((this.#jsonBytes += bytes) <= this.#maxJsonBytes) return;
+    throw new TypeError(
+      `${this.#path[0]} is over ${this.#maxJsonBytes} bytes as JSON; split it, or repeat fewer objects`,
+    );
   }
 
   #copyObject(object: object): unknown {
@@ -77,7 +98,10 @@ class Copier {
       );
     }
     if (isRawJson(object)) {
-      if (this.#isJson) return object;
+      if (this.#isJson) {
+        this.#countJson(object.rawJSON.length);
+        return object;
+      }
       this.#reject("raw JSON, which only a plain or etcd key can hold; pass a string or a bigint");
     }
     const builtIn = this.#isJson ? undefined : this.#copyBuiltIn(object);
@@ -95,8 +119,9 @@ class Copier {
   }
 
   #copyFields(object: Record<string, unknown>): object {
-    const fields = Object.keys(object);
     const isArray = Array.isArray(object);
+    if (this.#isJson) this.#countJson(isArray ? 2 * object.length + 1 : 2);
+    const fields = Object.keys(object);
     // JSON would drop an array's named fields. `Object.keys` lists them after the indexes, so checking the
     // last key is enough.
     if (this.#isJson && isArray && /\D/.test(fields.at(-1) ?? "")) {
@@ -108,6 +133,7 @@ class Copier {
     const copy = this.#remember(object, isArray ? new Array(object.length) : {}) as Record<string, unknown>;
     for (const field of fields) {
       const value = this.copy(object[field], field);
+      if (this.#isJson && !isArray && value !== undefined) this.#countJson(field.length + 4);
       // Define an inherited name instead of assigning to it: assigning to "__proto__" would set the
       // prototype.
       if (field in copy) Object.defineProperty(copy, field, { value, enumerable: true });
@@ -208,7 +234,7 @@ function isBuffer(object: object): boolean {
  * Whether an object is a result of `JSON.rawJSON`. `JSON.rawJSON("1")` looks like a
  * plain object, but a copy would be written as `{"rawJSON":"1"}`.
  */
-function isRawJson(object: object): boolean {
+function isRawJson(object: object): object is { readonly rawJSON: string } {
   return (JSON as JSON & { isRawJSON(value: unknown): boolean }).isRawJSON(object);
 }
 

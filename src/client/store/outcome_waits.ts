@@ -7,43 +7,22 @@
  *
  * @module
  */
-import {
-  compareBytes,
-  MAX_SUBSCRIPTION_QUERY_BYTES,
-  MAX_WATCHED,
-  NO_REVISIONS,
-} from "../../../packraft/mod.ts";
+import { compareBytes, MAX_SUBSCRIPTION_QUERY_BYTES, MAX_WATCHED } from "../../../packraft/mod.ts";
 import {
   type CallOptions,
   clientClosed,
   CompactedError,
-  Entry,
   type EntryFields,
   ForbiddenError,
-  RejectedError,
   TimeoutError,
 } from "../../calls/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import { checkedTimeout, MAX_TIMEOUT_MS } from "../options.ts";
 import { startTimeout } from "../transport/platform.ts";
+import { checkOwner, type JobOutcome, parseOutcome } from "./outcomes.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { backOff, isRetryable, ResumableWatch } from "./watch.ts";
 
-/** How a job has ended. Until then, its outcome key holds `{ state: "pending", id }`. */
-export type JobOutcome<Result = unknown> =
-  | {
-    readonly state: "completed";
-    /** The job's id. */
-    readonly id: string;
-    /** What the handler returned, or passed to `complete()`, after a round trip through JSON. */
-    readonly result?: Result;
-    /** Why the result was left out: it has no JSON form, exceeds 256 KiB, or did not fit in the store. */
-    readonly resultError?: string;
-  }
-  | { readonly state: "failed"; readonly id: string; readonly error: string }
-  | { readonly state: "cancelled"; readonly id: string };
-
-const STATES: readonly unknown[] = ["pending", "completed", "failed", "cancelled"];
 /** The most bytes of keys in one watch. The rest of a query's limit is for their lengths and the database. */
 const MAX_BATCH_BYTES = MAX_SUBSCRIPTION_QUERY_BYTES - 1_024;
 /** How many watches may be less than half full before they are merged. */
@@ -51,6 +30,8 @@ const MAX_SPARSE_WATCHES = 8;
 
 interface Wait {
   readonly key: Uint8Array;
+  /** The job whose outcome it waits for. Undefined for whichever job has the key. */
+  readonly id: string | undefined;
   /** The key is known to have been pending at this version. */
   version: number;
   /** The request that serves the wait now. */
@@ -86,13 +67,17 @@ export class OutcomeWaits {
     return waits;
   }
 
-  async wait(key: Uint8Array, { timeoutMs, signal }: CallOptions = {}): Promise<JobOutcome> {
+  async wait(
+    key: Uint8Array,
+    id: string | undefined,
+    { timeoutMs, signal }: CallOptions = {},
+  ): Promise<JobOutcome> {
     const { platform, closed } = this.#calls;
     if (timeoutMs !== undefined) checkedTimeout("timeoutMs", timeoutMs);
     signal?.throwIfAborted();
     if (closed.aborted) throw clientClosed();
     const { promise, resolve, reject } = Promise.withResolvers<JobOutcome>();
-    const wait: Wait = { key, version: 0, resolve, reject };
+    const wait: Wait = { key, id, version: 0, resolve, reject };
     const removers = [
       onAbort(signal, () => reject(signal?.reason)),
       onAbort(closed, () => reject(clientClosed())),
@@ -199,12 +184,13 @@ export class OutcomeWaits {
     reporter.stop();
   }
 
-  /** Ends a wait, unless its key holds a pending outcome at this version. */
+  /** Ends a wait, unless its job is pending at this version. */
   #update(wait: Wait, version: number, fields: EntryFields | undefined): void {
     wait.version = version;
     try {
       const outcome = parseOutcome(this.#database, wait.key, fields);
-      if (outcome !== undefined) leaveBatch(wait).resolve(outcome);
+      if (wait.id !== undefined) checkOwner(this.#database, wait.key, outcome, wait.id);
+      if (outcome.state !== "pending") leaveBatch(wait).resolve(outcome);
     } catch (error) {
       leaveBatch(wait).reject(error);
     }
@@ -236,30 +222,4 @@ function leaveBatch(wait: Wait): Wait {
 function isSparse({ waits }: Batch): boolean {
   if (waits.size >= MAX_WATCHED / 2) return false;
   return [...waits].reduce((sum, { key }) => sum + key.length, 0) < MAX_BATCH_BYTES / 2;
-}
-
-/** Returns undefined while the job is pending. @throws RejectedError if the key holds no outcome */
-function parseOutcome(database: string, key: Uint8Array, fields?: EntryFields): JobOutcome | undefined {
-  const entry = new Entry<JobOutcome | { state: "pending"; id: string } | null>(
-    fields ?? { ...NO_REVISIONS, key, value: key, encoding: "bytes" },
-    database,
-  );
-  const reject = (problem: string, reason: string) =>
-    new RejectedError(`the key ${JSON.stringify(entry.keyText)} ${problem}`, reason);
-  if (fields === undefined) {
-    throw reject(
-      "is missing, deleted or expired; await an enqueue with this outcome key first",
-      "keyNotFound",
-    );
-  }
-  let cause: unknown;
-  try {
-    const outcome = entry.encoding === "bytes" ? entry.json() : null;
-    if (typeof outcome?.id === "string" && STATES.includes(outcome.state)) {
-      return outcome.state === "pending" ? undefined : outcome;
-    }
-  } catch (error) {
-    cause = error;
-  }
-  throw Object.assign(reject("does not hold a job's outcome", "notOutcome"), { cause });
 }

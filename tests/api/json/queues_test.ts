@@ -395,8 +395,9 @@ testOnLoopback(
       const read = (key: string) => cluster.json(`GET /v1/kv/${key}${query}`, { as });
       const outcome = { key: "shop/run", ttl_ms: 60_000 };
       const start = async () => {
-        const { id } = await post("queues/shop%2Fmail/messages", { json: 1, outcome });
-        assertEquals(await read("shop/run"), { state: "pending", id });
+        const { id, outcome_key } = await post("queues/shop%2Fmail/messages", { json: 1, outcome });
+        assertEquals(outcome_key, query ? ["shop", "run"] : "shop/run");
+        assertEquals(await read("shop/run"), { state: "pending", id, queue: "shop/mail" });
         const { receipt } = (await post("queues/shop%2Fmail/claim", {})).message;
         return { id, receipt, claim: { queue: "shop/mail", receipt } };
       };
@@ -444,12 +445,24 @@ testOnLoopback(
         const { code, outcome } = await post("txn", { writes, [name]: claim });
         assertEquals([code, outcome], ["claimLost", "not_done"]);
       }
-      for (const bad of [null, "key", { key: "shop/run" }, { ttl_ms: 1 }, { key: "shop/run", ttlMs: 1 }]) {
+      const own = await post("queues/shop%2Fown/messages", {
+        json: 1,
+        outcome: { prefix: "shop/", ttl_ms: 1 },
+      });
+      assertEquals(own.outcome_key, query ? ["shop", own.id] : `shop/${own.id}`);
+      assertEquals((await read(`shop/${own.id}`)).id, own.id);
+      const both = { ...outcome, prefix: "shop/" };
+      for (
+        const bad of [null, "key", { key: "shop/run" }, { ttl_ms: 1 }, { key: "shop/run", ttlMs: 1 }, both]
+      ) {
         const { code, error } = await post("queues/shop%2Fmail/messages", { json: 1, outcome: bad });
         assertEquals([code, error.startsWith("outcome")], ["badRequest", true], error);
       }
     }
     const post = (path: string, json: unknown) => cluster.json(`POST /v1/${path}`, { as: "shop", json });
+    // The prefix starts this token's scope, but keys such as "shop0…" are under it too.
+    const outside = { json: 1, outcome: { prefix: "shop", ttl_ms: 1 } };
+    assertEquals((await post("queues/shop%2Fmail/messages", outside)).code, "forbidden");
     const outcome = { key: "other/run", ttl_ms: 1 };
     assertEquals((await post("queues/shop%2Fmail/messages", { json: 1, outcome })).code, "forbidden");
     assertEquals(

@@ -1,5 +1,12 @@
 /** Transactions that complete a job, and writes that a job fences, with the real store on virtual time. */
-import { assert, assertEquals, assertInstanceOf, assertRejects } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertInstanceOf,
+  assertMatch,
+  assertObjectMatch,
+  assertRejects,
+} from "@std/assert";
 import {
   ClaimLostError,
   type Client,
@@ -11,7 +18,9 @@ import {
   RejectedError,
   RequestError,
   RetryLaterError,
+  RpcCalls,
 } from "../../../src/client/mod.ts";
+import { createEnqueue, createQueueCalls, encodePayload, parseMessageId } from "../../../src/calls/mod.ts";
 import { VirtualHost, type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
 
 const OUTCOME = { key: "outcome", ttlMs: 600_000 };
@@ -66,7 +75,7 @@ virtualTest(
     finish("ignored");
     await store.pass(2_000);
     assertEquals(requestCount, 1);
-    assertEquals(await readOutcome(client), { state: "completed", id: job.id, result: "paid" });
+    assertObjectMatch((await readOutcome(client))!, { state: "completed", id: job.id, result: "paid" });
     assertEquals(
       [(await client.queue().stats()).completed, (await client.queue("receipts").stats()).ready],
       [1, 1],
@@ -200,11 +209,138 @@ virtualTest("a failed check or a rejection leaves the job with its handler", asy
   assertEquals((await client.atomic().check("text", null).complete(job, 1).commit()).ok, false);
   await assertRejects(() => client.atomic().sum("text", 1n).complete(job, 2).commit(), RejectedError);
   await store.pass(30_000);
-  finish(3);
+  await client.atomic().complete(job, 3).commit();
+  finish(4);
   await store.pass(50);
   assertEquals([(await readOutcome(client))?.result, job.signal.aborted, errors], [3, false, []]);
   await client.close();
 });
+
+const FAILED_COMMITS: Record<string, (client: Client, job: Job) => Promise<unknown>> = {
+  "a check failed": (client, job) => client.atomic().check("text", null).complete(job).commit(),
+  "not an integer": (client, job) => client.atomic().sum("text", 1n).complete(job).commit(),
+  "unknown option": (client, job) => client.atomic().complete(job).commit({ typo: 1 } as never),
+  "got undefined": (client, job) => client.atomic().complete(undefined as never).complete(job).commit(),
+};
+
+for (const [reason, commit] of Object.entries(FAILED_COMMITS)) {
+  virtualTest(`a handler that returns after "${reason}" has failed its attempt`, async (client, _, store) => {
+    await client.put("text", "a");
+    const { job, finish, errors } = await holdJob(client, store);
+    commit(client, job).catch(() => {});
+    finish();
+    await store.pass(50);
+    const { state, attempts, error } = (await client.queue().get(job.id))!;
+    assertEquals([state, attempts, errors.length], ["delayed", 1, 1]);
+    assertMatch(error!, new RegExp(`did not succeed .*${reason}.* commit atomic..\\.complete.job. alone`));
+    await client.close();
+  });
+}
+
+virtualTest(
+  "a handler that returns after a failed commit uses no attempt in a shutdown",
+  async (client, _, store) => {
+    const stop = new AbortController();
+    const { job, finish, stopped } = await holdJob(client, store, { signal: stop.signal });
+    await client.atomic().check("outcome", null).complete(job).commit();
+    stop.abort();
+    finish();
+    await stopped;
+    assertObjectMatch((await client.queue().get(job.id))!, { state: "ready", attempts: 0 });
+  },
+);
+
+for (const isApplied of [false, true]) {
+  virtualTest(
+    `a job follows a commit that times out, and is ${isApplied ? "" : "not "}applied`,
+    async (client, host, store) => {
+      const { job, finish } = await holdJob(client, store);
+      host.responseDelayMs = 200;
+      const submit = host.rpc.submit.bind(host.rpc);
+      host.rpc.submit = (command, options) =>
+        isApplied || options?.urgent
+          ? submit(command, options)
+          : Promise.reject(new OutcomeUnknownError("lost"));
+      client.atomic().set("key", "1").complete(job).commit({ timeoutMs: 100 }).catch(() => {});
+      finish();
+      await store.pass(5_000);
+      const expected = isApplied ? ["completed", "1"] : ["pending", undefined];
+      assertEquals([(await readOutcome(client))?.state, (await client.get("key"))?.text], expected);
+      await client.close();
+    },
+  );
+}
+
+/**
+ * Stalls a worker until its job's claim has lapsed, and lets another delivery come in between if `between` is
+ * given. Resolves when the worker has claimed the job again for the handler that is still running.
+ */
+async function stallAndResume(
+  client: Client,
+  host: VirtualHost,
+  store: VirtualStore,
+  between?: "release" | "postpone" | "fail",
+) {
+  await client.queue().enqueue("job", { outcome: OUTCOME, backoffScheduleMs: [0, 0] });
+  const { promise, resolve: finish } = Promise.withResolvers<void>();
+  const worker = startWorker(client, () => promise, { claimTtlMs: 3_000 });
+  await store.pass(50);
+  const other = new VirtualHost(store);
+  const queue = createQueueCalls(new RpcCalls(other.rpc, other), "", "default");
+  if (between === undefined) {
+    // A command that was sent before the stall takes effect after the lapse.
+    host.requestDelayMs = 3_500;
+    await queue.enqueue(createEnqueue("", "default", encodePayload("wakes it")));
+    await store.pass(10);
+    host.requestDelayMs = 1;
+  }
+  host.pause(4_000);
+  await store.pass(3_300);
+  if (between !== undefined) {
+    const { version: claim } = await queue.consume({ limit: 1, ttlMs: 3_000 });
+    assert(await queue.update({ action: between, id: parseMessageId(worker.jobs[0]!.id), claim, error: "" }));
+  }
+  await store.pass(900);
+  const [job] = worker.jobs as [Job];
+  assertEquals(
+    [(await queue.find(job.id))?.state, worker.jobs.filter(({ id }) => id === job.id).length],
+    ["claimed", 1],
+  );
+  return { ...worker, job, finish: () => finish() };
+}
+
+virtualTest(
+  "a stalled handler's fence holds if nobody else has claimed the job",
+  async (client, host, store) => {
+    const { job } = await stallAndResume(client, host, store);
+    await client.put("key", "1", { fence: job });
+    await client.close();
+  },
+);
+
+for (const between of ["release", "postpone", "fail"] as const) {
+  virtualTest(
+    `a stalled handler's fence ends with another delivery's ${between}`,
+    async (client, host, store) => {
+      const { job, jobs } = await stallAndResume(client, host, store, between);
+      await assertRefused(client.put("key", "1", { fence: job }));
+      await store.pass(200);
+      assertEquals([job.signal.aborted, await client.get("key"), jobs.length], [true, undefined, 2]);
+      await client.close();
+    },
+  );
+}
+
+for (const ending of ["complete", "return"]) {
+  virtualTest(`a stalled handler can ${ending} after another delivery`, async (client, host, store) => {
+    const { job, finish, errors } = await stallAndResume(client, host, store, "fail");
+    if (ending === "complete") await client.atomic().complete(job).commit();
+    finish();
+    await store.pass(50);
+    assertEquals([(await readOutcome(client))?.state, errors], ["completed", []]);
+    await client.close();
+  });
+}
 
 virtualTest("a job that was aborted or has ended is refused without a request", async (client, _, store) => {
   await client.queue().enqueue("ends");

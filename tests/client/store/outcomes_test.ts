@@ -1,9 +1,17 @@
 /** The results of jobs, and waits for their outcomes, with the real store on virtual time. */
-import { assert, assertEquals, assertMatch, assertRejects, assertStrictEquals } from "@std/assert";
-import { type ClientRequest, MAX_JOB_RESULT_BYTES, MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
+import {
+  assert,
+  assertEquals,
+  assertMatch,
+  assertObjectMatch,
+  assertRejects,
+  assertStrictEquals,
+} from "@std/assert";
+import { type ClientRequest, LEVEL, MAX_JOB_RESULT_BYTES, MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
 import {
   type Client,
   ClientClosedError,
+  type Enqueued,
   ForbiddenError,
   type JobOutcome,
   Kv,
@@ -45,7 +53,7 @@ for (const database of ["", "shop", "etcd"]) {
     const ids = [];
     for (const key of keys.slice(0, -1)) ids.push((await enqueue(client, key)).id);
     ids.push((await client.queue("other").enqueue(1, { outcome: { key: keys[4]!, ttlMs: 600_000 } })).id);
-    assertEquals((await client.get(keys[0]!))?.json(), { state: "pending", id: ids[0] });
+    assertEquals((await client.get(keys[0]!))?.json(), { state: "pending", id: ids[0], queue: "default" });
     const waiting = Promise.all(keys.map((key) => client.waitForOutcome(key)));
     await store.pass(100);
     await client.queue().cancel(ids[3]!);
@@ -61,9 +69,10 @@ for (const database of ["", "shop", "etcd"]) {
       { state: "cancelled", id: ids[3] },
       { state: "cancelled", id: ids[4] },
     ];
-    assertEquals<unknown>(await waiting, expected);
-    assertEquals<unknown>(await Promise.all(keys.map((key) => client.waitForOutcome(key))), expected);
-    assertEquals((await client.getMany(keys)).map((entry) => entry?.json()), expected);
+    const outcomes = await waiting;
+    assertEquals<unknown>(outcomes.map(({ queue: _, endedAt: __, ...others }) => others), expected);
+    assertEquals(await Promise.all(keys.map((key) => client.waitForOutcome(key))), outcomes);
+    assertEquals<unknown>((await client.getMany(keys)).map((entry) => entry?.json()), outcomes);
     await root.close();
     assertEquals(host.warnings, []);
   });
@@ -72,8 +81,15 @@ for (const database of ["", "shop", "etcd"]) {
 virtualTest("a result that cannot be recorded is left out, and its job runs once", async (client) => {
   const circular: Record<string, unknown> = {};
   circular.self = circular;
+  const shared = range(60).reduce<unknown>((child) => ({ left: child, right: child }), 1);
+  const rawJson = (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON;
   const cases: [unknown, RegExp][] = [
     ["x".repeat(MAX_JOB_RESULT_BYTES - 1), /at most 262144 bytes as JSON, got 262145/],
+    ...[shared, new Array(2 ** 31), range(9).fill(0).map(() => "x".repeat(30_000)), [
+      rawJson("1".repeat(300_000)),
+    ]]
+      .map((result): [unknown, RegExp] => [result, /result is over 262144 bytes/]),
+    [{ id: rawJson("1234567890123456789") }, /1234567890123456789 at id would become/],
     [{ total: 1n }, /result\.total.*bigint/],
     [new Map(), /Map/],
     [new Uint8Array(1), /Uint8Array/],
@@ -82,17 +98,25 @@ virtualTest("a result that cannot be recorded is left out, and its job runs once
     [{ toJSON: () => assert(false, "é".repeat(1_000)) }, /é{50}$/],
   ];
   for (const at of cases.keys()) await enqueue(client, `key${at}`, at);
-  void client.queue<number>().listen((at) => cases[at]![0]);
+  const errors: RequestError[] = [];
+  void client.queue<number>().listen(async (at, job) => {
+    if (at % 2 === 1) await client.atomic().complete(job, cases[at]![0]).commit();
+    return cases[at]![0];
+  }, { onError: (error, { message }) => errors[message] = error as RequestError });
   for (const [at, [, pattern]] of cases.entries()) {
     const outcome = await client.waitForOutcome(`key${at}`);
     assert(outcome.state === "completed" && !("result" in outcome));
     assertMatch(outcome.resultError!, pattern);
+    assertEquals(
+      [errors[at]?.reason, errors[at]?.message.endsWith(outcome.resultError!)],
+      ["resultLost", true],
+    );
   }
   assertEquals((await client.queue().stats()).failedAttempts, 0);
   await client.close();
 });
 
-virtualTest("a result does not make its transaction too large", async (client) => {
+virtualTest("a result does not make its transaction too large", async (client, host) => {
   await enqueue(client, "key");
   void client.queue().listen((_, job) =>
     client.atomic().set("a", new Uint8Array(MAX_VALUE_BYTES)).set("b", new Uint8Array(400_000))
@@ -100,6 +124,7 @@ virtualTest("a result does not make its transaction too large", async (client) =
   );
   const outcome = await client.waitForOutcome("key");
   assert(outcome.state === "completed" && outcome.resultError && await client.get("b"));
+  assertMatch(host.warnings.join(), /its result is lost: the transaction and its results exceed/);
   await client.close();
 });
 
@@ -191,7 +216,115 @@ virtualTest("a wait follows the job that takes its key over", async (client, _, 
   assert(committed.ok);
   const second = committed.messageIds![0]!;
   for (const id of [first, second]) await client.queue().cancel(id);
-  assertEquals(await waiting, { state: "cancelled", id: second });
+  assertEquals((await waiting).id, second);
+});
+
+virtualTest("a wait for an enqueue rejects once another job has taken its key", async (client, _, store) => {
+  const first = await enqueue(client, "key");
+  const rejected = assertRejects(() => client.waitForOutcome(first), RejectedError);
+  await store.pass(100);
+  const second = await enqueue(client, "key");
+  assertEquals((await rejected).reason, "keyTaken");
+  await client.queue().cancel(second.id);
+  await assertRejects(
+    () => client.waitForOutcome(first),
+    RejectedError,
+    `job ${second.id} has taken the key "key"`,
+  );
+  assertEquals((await client.waitForOutcome(JSON.parse(JSON.stringify(second)))).id, second.id);
+  const without = await client.queue().enqueue(1);
+  await assertRejects(() => client.waitForOutcome(without), RequestError, "option outcome");
+});
+
+for (const [database, prefix] of [["", "runs/"], ["shop", "runs/"], ["shop", ["runs"]]] as const) {
+  virtualTest(`a prefix gives each job its own key: ${JSON.stringify([database, prefix])}`, async (root) => {
+    const client = database === "" ? root : root.database(database);
+    const queue = client.queue<number, number>();
+    const outcome = { prefix, ttlMs: 60_000 };
+    const deduplication = { id: "d", until: "finished" } as const;
+    const first = await queue.enqueue(1, { outcome, deduplication });
+    const committed = await client.atomic().enqueue(queue, 2, { outcome, deduplication }).enqueue(queue, 3, {
+      outcome,
+    })
+      .commit();
+    assert(committed.ok);
+    assertEquals(first.outcomeKey, database === "" ? `runs/${first.id}` : ["runs", first.id]);
+    const other = { deduplication, outcome: { prefix: "other/", ttlMs: 1 } };
+    await assertRejects(() => queue.enqueue(4, other), RejectedError, "same outcome prefix");
+    const seen: unknown[] = [];
+    void queue.listen((number, job) => (seen.push(job.outcomeKey), 10 * number));
+    const outcomes = await Promise.all(
+      [first, ...committed.enqueued!].map((each) => client.waitForOutcome(each)),
+    );
+    assertEquals([outcomes.map(getResult), seen[0]], [[10, 10, 30], first.outcomeKey]);
+    await root.close();
+  });
+}
+
+virtualTest("a wait for an enqueue follows hand-overs, from any job of the chain", async (client) => {
+  const earlier = await enqueue(client, "key");
+  await client.queue().cancel(earlier.id);
+  const chain: Enqueued[] = [await enqueue(client, "key", 1)];
+  const waiting = client.waitForOutcome(chain[0]!);
+  void client.queue<number>().listen(async (stage, job) => {
+    if (stage === 3) return "done";
+    const committed = await client.atomic().deleteRange({ prefix: "key" })
+      .enqueue("default", stage + 1, { outcome: { key: job.outcomeKey!, ttlMs: 60_000 } }).complete(job)
+      .commit();
+    if (committed.ok) chain.push(...committed.enqueued!);
+  });
+  assertObjectMatch(await waiting, { id: chain[2]!.id, firstId: chain[0]!.id, result: "done" });
+  for (const enqueued of chain) assertEquals(await client.waitForOutcome(enqueued), await waiting);
+  await assertRejects(() => client.waitForOutcome(earlier), RejectedError, "has taken");
+  await client.close();
+});
+
+for (const taker of ["a fenced transaction", "the completion of another job", "a second successor"]) {
+  virtualTest(`${taker} takes a key without a hand-over`, async (client) => {
+    const outcome = { key: "key", ttlMs: 60_000 };
+    const first = await client.queue(taker.includes("another") ? "idle" : "default").enqueue(1, { outcome });
+    if (taker.includes("another")) await enqueue(client, "other");
+    void client.queue().listen(async (_, job) => {
+      const next = client.atomic().enqueue("next", 2, { outcome });
+      if (taker.includes("second")) next.enqueue("next", 3, { outcome });
+      await (taker.includes("fenced") ? next.commit({ fence: job }) : next.complete(job).commit());
+    });
+    await assertRejects(() => client.waitForOutcome(first), RejectedError, "has taken");
+    await client.close();
+  });
+}
+
+virtualTest(
+  "a wait follows a key that was taken before hand-overs were recorded",
+  async (client, _, store) => {
+    for (const endLevel of [LEVEL.outcomeDetails - 1, LEVEL.outcomeDetails]) {
+      store.machine.getFeatureLevel = () => LEVEL.outcomeDetails - 1;
+      const [first, second] = [await enqueue(client, "key"), await enqueue(client, "key")];
+      store.machine.getFeatureLevel = () => endLevel;
+      await client.queue().cancel(second.id);
+      assertEquals((await client.waitForOutcome(first)).id, second.id);
+    }
+  },
+);
+
+virtualTest("an outcome has the whole name and message of an error, and nothing else", async (client) => {
+  const long = `due\n    at noon\n${"x".repeat(5_000)}`;
+  const cases: [unknown, string][] = [
+    [new RangeError(long, { cause: new Error("hunter2") }), `RangeError: ${long}`],
+    [{ message: "refused", password: "hunter2" }, "Error: refused"],
+    [{ password: "hunter2" }, "the handler threw an object that is not an Error"],
+    [Object.assign(new Error("no"), { toString: () => "hunter2" }), "Error: no"],
+  ];
+  void client.queue<number>().listen((at) => Promise.reject(cases[at]![0]), { onError() {} });
+  for (const [at, [, expected]] of cases.entries()) {
+    const enqueued = await client.queue().enqueue(at, {
+      outcome: { key: "key", ttlMs: 60_000 },
+      backoffScheduleMs: [],
+    });
+    assertObjectMatch(await client.waitForOutcome(enqueued), { error: expected });
+    assertMatch((await client.queue().get(enqueued.id))!.error!, /hunter2/);
+  }
+  await client.close();
 });
 
 virtualTest(
@@ -299,7 +432,8 @@ virtualTest("a dead-letter key cannot be the outcome's key, which it would overw
 });
 
 virtualTest("an outcome needs a key and a TTL, and Deno KV's enqueue takes none", async (client, host) => {
-  for (const outcome of [null, "key", { key: "key" }, { ttlMs: 1 }, { key: "key", ttlMs: 1, ttl: 1 }]) {
+  const both = { key: "key", prefix: "key", ttlMs: 1 };
+  for (const outcome of [null, "key", { key: "key" }, { ttlMs: 1 }, { key: "key", ttlMs: 1, ttl: 1 }, both]) {
     await assertRejects(() => client.queue().enqueue(1, { outcome } as never), RequestError, "outcome");
   }
   const kv = new Kv(new RpcCalls(host.rpc, host), "default");

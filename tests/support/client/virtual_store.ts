@@ -3,13 +3,7 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { assert } from "@std/assert";
-import {
-  type ClientRequest,
-  type ClientResponse,
-  decodeAfter,
-  encodePacket,
-  FEATURE_LEVELS,
-} from "../../../packraft/mod.ts";
+import { type ClientRequest, type ClientResponse, decodeAfter, encodePacket } from "../../../packraft/mod.ts";
 import {
   type ByteStream,
   Client,
@@ -35,8 +29,6 @@ export class VirtualStore {
 
   /** While the cluster is down, it loses all messages and its time stops. */
   isDown = false;
-  /** The feature level that handshakes report. While it is undefined, they get no response. */
-  featureLevel: number | undefined;
   /** Overrides the response to a request, which is then not applied, unless it returns undefined. */
   intercept:
     | ((request: ClientRequest) => ClientResponse | AsyncIterable<ClientResponse> | undefined)
@@ -73,10 +65,6 @@ export class VirtualStore {
     send: (response: ClientResponse) => void,
     after?: number,
   ): Promise<void> {
-    if (request.type === "HelloRequest") {
-      const levels = FEATURE_LEVELS.slice(0, this.featureLevel);
-      return send({ type: "HelloResponse", node: 1, clusterId: "", clusterUid: "1".repeat(32), levels });
-    }
     this.#advanceClusterTime();
     this.onRequest?.(request, after);
     const reply = this.intercept?.(request) ??
@@ -164,7 +152,7 @@ export class VirtualHost implements ClientPlatform {
       if ((broken ||= this.partitioned || this.#store.isDown)) return;
       for (const packet of decodePackets(requests.shift() as Uint8Array)) {
         if (packet.family !== "request") continue;
-        if (packet.message.type === "HelloRequest" && this.#store.featureLevel === undefined) continue;
+        if (packet.message.type === "HelloRequest") continue;
         void this.#store.serve(packet.message, (message) => {
           const frame = encodePacket({ family: "response", envelope: packet.envelope, message });
           for (const { bytes, delayMs } of this.#download(frame, port)) {

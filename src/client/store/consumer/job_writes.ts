@@ -4,10 +4,15 @@
  *
  * @module
  */
+import { type CommitResult, formatCause } from "../../../calls/mod.ts";
 
 export class JobWrites {
   /** Whether a transaction is known to have completed the job. */
   isCompleted = false;
+  /** Why the result of that transaction was left out, or "". */
+  resultError = "";
+  /** Why the last transaction that would have completed the job did not, if one did not. */
+  #commitFailure: { readonly reason: string; readonly cause?: unknown } | undefined;
   /** Whether the job waits only for these writes. Its handler has then met its time limits. */
   hasHandlerEnded = false;
   readonly #pending = new Set<Promise<unknown>>();
@@ -27,6 +32,27 @@ export class JobWrites {
     const remove = () => this.#pending.delete(write);
     this.#pending.add(write);
     write.then(remove, remove);
+  }
+
+  /** Adds a `commit()` that would complete the job. */
+  addCommit(committing: Promise<CommitResult>): void {
+    this.add(committing.then(
+      ({ ok }) => ok || (this.#commitFailure = { reason: "a check failed" }),
+      (cause) => this.#commitFailure = { reason: formatCause(cause), cause },
+    ));
+  }
+
+  /**
+   * Throws if the handler has tried to complete the job in a transaction, and no such commit has succeeded.
+   */
+  checkCommitted(): void {
+    if (this.isCompleted || this.#commitFailure === undefined) return;
+    const { reason, ...options } = this.#commitFailure;
+    throw new Error(
+      `the handler returned, but its commit with complete(job) did not succeed (${reason}); commit again, ` +
+        "or commit atomic().complete(job) alone to end the job without its writes",
+      options,
+    );
   }
 
   /** Resolves when the writes that are in flight now have settled. */

@@ -1,0 +1,82 @@
+/**
+ * The updates of a consumer's claims, and which of them its next command carries.
+ *
+ * @module
+ */
+import {
+  type ClaimUpdate,
+  type JobResult,
+  MAX_CLAIMS,
+  MAX_JOB_RESULT_BYTES,
+} from "../../../../packraft/mod.ts";
+import type { Claim } from "./job.ts";
+
+/** The protocol's limit on the claim updates in one command. */
+const MAX_UPDATES = 2 * MAX_CLAIMS;
+/** The most bytes of results in one command. More would fit, but would delay renewals on a slow link. */
+const MAX_BATCH_RESULT_BYTES = 2 * MAX_JOB_RESULT_BYTES;
+/** The settlements that the cluster rejects once their message has been claimed again. */
+const NEEDS_CURRENT_CLAIM: ReadonlySet<ClaimUpdate["action"]> = new Set([
+  "fail",
+  "failPermanently",
+  "postpone",
+]);
+
+export interface Update<T> extends ClaimUpdate {
+  claim: number;
+  readonly source?: Claim<T>;
+  readonly result?: JobResult | undefined;
+}
+
+export type UpdateDetails = Partial<Pick<Update<unknown>, "error" | "delayMs" | "result">>;
+
+/** How a delivery ends, as its worker tells the cluster. */
+export type Settlement = Pick<ClaimUpdate, "action"> & UpdateDetails;
+
+export function createUpdate<T>(
+  source: Claim<T>,
+  action: ClaimUpdate["action"],
+  details?: UpdateDetails,
+): Update<T> {
+  return { action, id: source.record.id, claim: source.version, error: "", source, ...details };
+}
+
+export function exceedsOneCommand<T>(queued: readonly Update<T>[]): boolean {
+  return queued.length > MAX_UPDATES ||
+    queued.reduce((sum, { result }) => sum + (result?.json.length ?? 0), 0) > MAX_BATCH_RESULT_BYTES;
+}
+
+/**
+ * Selects the `updates` for the next command. Once that has succeeded, the `postponed` updates replace the
+ * first `takenCount` of the queue.
+ *
+ * @param renewed the claims to renew, or undefined if this command carries no renewals
+ * @param keepsSettlements whether to postpone the settlements that need the current claim
+ */
+export function selectUpdates<T>(
+  queued: readonly Update<T>[],
+  renewed: readonly Claim<T>[] | undefined,
+  keepsSettlements: boolean,
+): { updates: Update<T>[]; takenCount: number; postponed: Update<T>[] } {
+  const byMessage = new Map<string, Update<T>>();
+  const postponed: Update<T>[] = [];
+  // A command may name a message only once, but a consumer can have both an expired and a new claim on it.
+  function select(update: Update<T>): void {
+    const id = `${update.id.version}/${update.id.position}`;
+    if (byMessage.has(id)) postponed.push(update);
+    else byMessage.set(id, update);
+  }
+
+  const takenCount = Math.min(queued.length, MAX_UPDATES - (renewed?.length ?? 0));
+  let resultBytes = 0;
+  for (const update of queued.slice(0, takenCount)) {
+    const isTooLarge = update.result && (resultBytes += update.result.json.length) > MAX_BATCH_RESULT_BYTES;
+    if (isTooLarge || (keepsSettlements && NEEDS_CURRENT_CLAIM.has(update.action))) {
+      // Its claim must not lapse while the settlement waits.
+      postponed.push(update);
+      if (renewed !== undefined) select(createUpdate(update.source!, "extend"));
+    } else select(update);
+  }
+  for (const claim of renewed ?? []) select(createUpdate(claim, "extend"));
+  return { updates: [...byMessage.values()], takenCount, postponed };
+}
