@@ -121,6 +121,7 @@ export {
 } from "./values.ts";
 export { decodeContender, decodeLockKey, encodeLockName } from "./lock_entries.ts";
 export {
+  type AfterOptions,
   checkedDelayMs,
   checkedIntervalMs,
   checkedQueueName,
@@ -132,13 +133,16 @@ export {
   type OutcomeOptions,
 } from "./enqueues.ts";
 export { formatJobError, RetryLaterError } from "./job_errors.ts";
+export type { JobWait } from "./job_waits.ts";
 export { addClaims, encodeErrorSummary, encodeJobResult, encodeRequestResult } from "./job_results.ts";
 export {
   checkedQueueState,
   createQueueCalls,
+  describeDetails,
   describeMessage,
   type Enqueued,
   formatChecksum,
+  type FoundMessage,
   type MessageRecord,
   MIN_CLAIM_TTL_MS,
   parseChecksum,

@@ -39,7 +39,7 @@ import {
 } from "../../packraft/mod.ts";
 import { ProtocolError, RequestError } from "./errors.ts";
 import { keyBounds } from "./keys.ts";
-import { toDeniedKeyError, toRejectedError } from "./rejections.ts";
+import { toKeyError, toRejectedError } from "./rejections.ts";
 import { type CallOptions, type ReadOptions, type WriteOptions } from "./validation.ts";
 import type { QueryResult } from "./read_results.ts";
 
@@ -161,8 +161,9 @@ export abstract class StoreCalls {
     const { result, index } = await this.submit(name, fields, options);
     const read = (reader: ByteReader): WriteResult => {
       const written = { version: index, result: ATOMIC_RESULT.read(reader) };
-      if (written.result.rejection === "deadLetterKeys") {
-        throw toDeniedKeyError((fields as Atomic).database, DENIED_KEY.read(reader));
+      const { rejection } = written.result;
+      if (rejection === "deadLetterKeys" || rejection === "notOutcome") {
+        throw toKeyError(rejection, (fields as Atomic).database, DENIED_KEY.read(reader));
       }
       return name === "atomic" && reader.remaining > 0
         ? { ...written, duplicates: DUPLICATES.read(reader) }

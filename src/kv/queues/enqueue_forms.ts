@@ -5,11 +5,13 @@
  */
 import {
   ByteReader,
+  compareBytes,
   decodeQueueMessage,
   type EnqueuedMessage,
   LEVEL,
   MAX_DEDUPLICATED_ENQUEUES,
   MAX_QUEUE_KEY_BYTES,
+  MAX_TRANSACTION_AFTER_KEYS,
   MAX_USER_KEY_BYTES,
   type MessageControls,
   type MessageId,
@@ -31,6 +33,7 @@ export interface Enqueue {
   /** The size of the message with its controls. */
   readonly sizeBytes: number;
   readonly controls: MessageControls | undefined;
+  readonly after: readonly Uint8Array[] | undefined;
   readonly replacement: Replacement | undefined;
 }
 
@@ -50,17 +53,21 @@ function decodeMessage({ value }: Mutation): EnqueuedMessage | undefined {
 export function areValidEnqueues(mutations: readonly Mutation[]): boolean {
   let deduplicatedCount = 0;
   let incrementCount = 0;
+  let afterKeyCount = 0;
   for (const mutation of mutations) {
     const { kind, key, lease } = mutation;
     if (kind === "increment") incrementCount++;
     if (kind !== "enqueue") continue;
     const message = decodeMessage(mutation);
     if (message === undefined || key.length > MAX_QUEUE_KEY_BYTES || lease !== 0) return false;
-    const { controls, replacement } = message;
+    const { controls, after, replacement } = message;
     if (controls === undefined) continue;
+    if (after !== undefined && !isValidAfter(mutation, message, after)) return false;
+    if ((afterKeyCount += after?.length ?? 0) > MAX_TRANSACTION_AFTER_KEYS) return false;
     const hasId = controls.deduplicationId.length > 0;
     if (hasId || replacement !== undefined) deduplicatedCount++;
-    const hasOptions = hasId || isSubqueued(controls) || controls.outcome !== undefined;
+    const hasOptions = hasId || isSubqueued(controls) || controls.outcome !== undefined ||
+      after !== undefined;
     if (controls.sequence !== 0 || controls.outcome?.ttlMs === 0) return false;
     if (controls.outcome?.isPrefix && controls.outcome.key.length > MAX_USER_KEY_BYTES) return false;
     // A change by id has no options, and any other replacement is of a message that has not started.
@@ -70,18 +77,30 @@ export function areValidEnqueues(mutations: readonly Mutation[]): boolean {
   return deduplicatedCount === 0 || deduplicatedCount + incrementCount <= MAX_DEDUPLICATED_ENQUEUES;
 }
 
+/** Whether a message that waits has a timeout, replaces nothing, and waits for other keys than its own. */
+function isValidAfter(
+  { ttlMs }: Mutation,
+  { controls, replacement }: EnqueuedMessage,
+  after: readonly Uint8Array[],
+): boolean {
+  const own = controls?.outcome?.isPrefix ? undefined : controls?.outcome?.key;
+  return after.length > 0 && ttlMs > 0 && replacement === undefined &&
+    !after.some((key) => own && compareBytes(key, own) === 0);
+}
+
 /** The feature level that the enqueues among a transaction's mutations need. */
 export function findEnqueueLevel(mutations: readonly Mutation[]): number {
   let level = 0;
   for (const mutation of mutations) {
     const message = mutation.kind === "enqueue" ? decodeMessage(mutation) : undefined;
     if (message?.controls === undefined) continue;
-    const { controls: { outcome, tenant }, replacement } = message;
+    const { controls: { outcome, tenant }, after, replacement } = message;
     level = Math.max(
       level,
       replacement || tenant.length > 0 ? LEVEL.tenants : LEVEL.queueControls,
       replacement?.checksum === undefined ? 0 : LEVEL.conditionalUpdates,
       outcome === undefined ? 0 : outcome.isPrefix ? LEVEL.outcomePrefixes : LEVEL.outcomes,
+      after === undefined ? 0 : LEVEL.after,
     );
   }
   return level;
@@ -89,9 +108,9 @@ export function findEnqueueLevel(mutations: readonly Mutation[]): number {
 
 export function decodeEnqueue(mutation: Mutation, id: MessageId): Enqueue {
   const message = decodeMessage(mutation)!;
-  const { controls, replacement } = message;
+  const { controls, after, replacement } = message;
   const reader = new ByteReader(mutation.value);
   if (controls !== undefined) QUEUE_MESSAGE.read(reader);
   const body = controls ? mutation.value.subarray(0, reader.offset) : mutation.value;
-  return { id, mutation, message, body, sizeBytes: mutation.value.length, controls, replacement };
+  return { id, mutation, message, body, sizeBytes: mutation.value.length, controls, after, replacement };
 }

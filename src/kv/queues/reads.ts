@@ -11,15 +11,18 @@ import {
   type MessageQuery,
   QUEUE_DATABASE,
   type TenantListing,
+  WAIT_REPORT,
 } from "../../../packraft/mod.ts";
 import { continueRange, QueueKeys, toQueueState } from "../../encodings/mod.ts";
 import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../../state_machine/mod.ts";
 import { entryKey } from "../engine/entry_records.ts";
 import type { EntryStore, EntryView } from "../engine/entry_store.ts";
+import { encodeRecord } from "../results.ts";
 import { WHOLE_QUEUE } from "./purges.ts";
 import type { State } from "./space.ts";
 import { StoredQueue } from "./stored_queue.ts";
 import { findRange } from "./sweeps.ts";
+import { explainWait } from "./wait_reasons.ts";
 
 /**
  * The largest total size of claimed messages that is attached to the response to a claim. A larger claim is
@@ -36,14 +39,14 @@ export function findStoredQueue(state: State, keys: QueueKeys): StoredQueue | un
 }
 
 /**
- * Looks up a queue message by id, and returns its encoded key and value, or nothing. This is one query
- * because a message's key changes with each state, so a client that read the index and then the message could
- * miss the message.
+ * Looks up a queue message by id, and returns its encoded key and value and why it waits, or nothing. This is
+ * one query because a message's key changes with each state, so a client that read the index and then the
+ * message could miss the message.
  */
 export function queryMessage(query: MessageQuery, getState: () => State): Iterable<Uint8Array> {
-  const entry = findEntry(getState(), query);
-  if (entry === undefined) return [];
-  return entry.length <= MAX_SMALL_RESPONSE_BYTES ? [entry.slice()] : queryLargeMessage(query, getState);
+  const results = findMessage(getState(), query);
+  const isSmall = results.reduce((sum, { length }) => sum + length, 0) <= MAX_SMALL_RESPONSE_BYTES;
+  return isSmall ? results.map((result) => result.slice()) : queryLargeMessage(query, getState);
 }
 
 /**
@@ -51,15 +54,17 @@ export function queryMessage(query: MessageQuery, getState: () => State): Iterab
  * response.
  */
 function* queryLargeMessage(query: MessageQuery, getState: () => State): Generator<Uint8Array> {
-  const entry = findEntry(getState(), query)?.slice();
-  if (entry !== undefined) yield entry;
+  yield* findMessage(getState(), query).map((result) => result.slice());
 }
 
-/** A message's encoded key and value, valid until the next write. */
-function findEntry(state: State, { database, queue, id }: MessageQuery): Uint8Array | undefined {
-  const keys = new QueueKeys(database, queue);
-  const location = findStoredQueue(state, keys)?.find(id);
-  return location && state.databases.get(QUEUE_DATABASE)?.entries.peek(keys.message(location))?.bytes;
+/** The results of a `queueMessage` query, valid until the next write. */
+function findMessage(state: State, { database, queue, id }: MessageQuery): Uint8Array[] {
+  const stored = findStoredQueue(state, new QueueKeys(database, queue));
+  const location = stored?.find(id);
+  if (!stored || !location) return [];
+  const { bytes } = stored.entries.store.peek(stored.keys.message(location))!;
+  const wait = explainWait(state, stored, location);
+  return wait === undefined ? [bytes] : [bytes, encodeRecord(WAIT_REPORT, wait)];
 }
 
 /**

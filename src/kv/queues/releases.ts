@@ -1,0 +1,59 @@
+/**
+ * Examines the messages that wait for an outcome key which has ended (see `waits.ts`), a bounded number in
+ * each log entry.
+ *
+ * The constants below determine the replicated state, so changing one requires a feature level.
+ *
+ * @module
+ */
+import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
+import { QueueKeys } from "../../encodings/mod.ts";
+import { QueueEntries } from "./entries.ts";
+import { isPending } from "./outcomes.ts";
+import type { State } from "./space.ts";
+import { QueueTransitions } from "./transitions.ts";
+import { notifyWaiters, readAfter, startWaiting } from "./waits.ts";
+
+/** How many outcome keys, and how many bytes that are copied, are as much work as one expired key. */
+const KEYS_PER_STEP = 8, BYTES_PER_STEP = 8_192;
+/** The most work that a command does for waiters, in expired keys. The expiry does the rest. */
+const STEPS_PER_COMMAND = 100;
+
+/** Releases waiters at the end of a command, which saves them the wait for another log entry. */
+export function releaseWaiters(state: State, database: string): void {
+  const store = state.databases.get(QUEUE_DATABASE)?.entries;
+  if (!store?.queueUsage!.waiterIndexCounts.ended) return;
+  const index = new QueueEntries(store, QueueKeys.ofWaiterIndex(database), state);
+  for (
+    let steps = 0, ended;
+    steps < STEPS_PER_COMMAND && (ended = index.peekFirst(index.keys.range("ended")));
+  ) {
+    steps += examineWaiter(state, index, index.keys.parseEnded(ended.key));
+  }
+  state.databases.updateTotals({ name: QUEUE_DATABASE });
+}
+
+/**
+ * Handles the "ended" key of an outcome key: its first waiter goes on to a key that is pending, or else is
+ * released. Returns how many expired keys that work counts as.
+ */
+export function examineWaiter(state: State, index: QueueEntries, key: Uint8Array): number {
+  const { database } = index.keys;
+  index.delete(index.keys.ended(key));
+  const waiter = index.peekFirst(index.keys.waiters(key));
+  if (waiter === undefined || isPending(state, database, key)) return 1;
+  const id = QueueKeys.parseId(waiter.key);
+  const transitions = new QueueTransitions(state, index.store, QueueKeys.of(database, waiter.value.rest()));
+  const { entries } = transitions.queue;
+  index.delete(index.keys.waiter(key, id));
+  // Every key is checked, because a failed job may have been retried. Jobs tend to end in order, so the last
+  // pending key is the one most likely to end last.
+  const keys = readAfter(entries, id)?.keys ?? [];
+  const position = keys.findLastIndex((each) => isPending(state, database, each));
+  let copiedBytes = keys.reduce((sum, { length }) => sum + length, 0);
+  if (position >= 0) startWaiting(state, entries, id, { keys, position });
+  else copiedBytes += transitions.release(id);
+  // The next waiter comes after whatever has expired so far, such as lapsed claims and other "ended" keys.
+  notifyWaiters(state, index, key);
+  return 1 + Math.floor(keys.length / KEYS_PER_STEP + copiedBytes / BYTES_PER_STEP);
+}

@@ -1,0 +1,56 @@
+/**
+ * Delayed messages that become ready early, once none of their outcome keys is pending.
+ *
+ * A message's "after" key lists those keys, and a "waiter" key indexes the message under one of them. When a
+ * job ends whose outcome key has waiters, that key gets an "ended" key, which expires at once. `releases.ts`
+ * then moves the waiters on to other pending keys, or releases them. So the end of a job takes constant work,
+ * and never opens a queue that its command has open already.
+ *
+ * The keys are not part of the message, so consumers read it like any other.
+ *
+ * @module
+ */
+import { ByteReader, MAX_AFTER_KEY_BYTES, type MessageId } from "../../../packraft/mod.ts";
+import { QueueKeys } from "../../encodings/mod.ts";
+import { QueueEntries } from "./entries.ts";
+import { isPending } from "./outcomes.ts";
+import { AFTER, type After } from "./records.ts";
+import type { State } from "./space.ts";
+
+const EMPTY: Uint8Array = new Uint8Array();
+
+/** Returns the waiter index of a queue's database. */
+function openIndex(entries: QueueEntries): QueueEntries {
+  return new QueueEntries(entries.store, QueueKeys.ofWaiterIndex(entries.keys.database), entries);
+}
+
+/** Returns a copy of what a message waits for, if it does. */
+export function readAfter(entries: QueueEntries, id: MessageId): After | undefined {
+  const value = entries.summary.afterCount > 0 ? entries.get(entries.keys.after(id)) : undefined;
+  return value && AFTER.read(new ByteReader(value.slice()));
+}
+
+/** Indexes a delayed message under the key at `after.position`. It must have no other "waiter" key. */
+export function startWaiting(state: State, entries: QueueEntries, id: MessageId, after: After): void {
+  const [index, key] = [openIndex(entries), after.keys[after.position]!];
+  entries.write(entries.keys.after(id), AFTER, after);
+  index.put(index.keys.waiter(key, id), entries.keys.queue);
+  notifyWaiters(state, entries, key);
+}
+
+/** Called when a message leaves the delayed state, for whatever reason. */
+export function stopWaiting(entries: QueueEntries, id: MessageId): void {
+  const after = readAfter(entries, id);
+  if (after === undefined) return;
+  const index = openIndex(entries);
+  entries.delete(entries.keys.after(id));
+  index.delete(index.keys.waiter(after.keys[after.position]!, id));
+}
+
+/** Has the waiters of an outcome key examined, if it has any and is not pending. */
+export function notifyWaiters(state: State, entries: QueueEntries, key: Uint8Array): void {
+  if (entries.store.queueUsage!.waiterIndexCounts.waiter === 0 || key.length > MAX_AFTER_KEY_BYTES) return;
+  const index = openIndex(entries);
+  if (!index.hasAny(index.keys.waiters(key)) || isPending(state, index.keys.database, key)) return;
+  index.put(index.keys.ended(key), EMPTY, index.expireAfter(0));
+}
