@@ -28,7 +28,7 @@ browserTest(
 
     const page = await openDashboard(browser, cluster);
     await signIn(page, "admin-token");
-    await page.getByText("Failed messages block 2 groups").waitFor();
+    await page.getByText("Failed jobs block 2 groups").waitFor();
     await checkScreens(page, "blocked-groups-notice");
     await follow(page, "2 in queue default in database bank");
     await waitForText(page, "Queue default in database bank", /Held back: paused.*Blocked/);
@@ -179,7 +179,7 @@ browserTest(
     await press(row("globex"), "Purge");
     assertMatch(
       await page.getByRole("dialog").innerText(),
-      /Delete 2 messages of tenant globex of queue hooks/,
+      /Delete 2 jobs of tenant globex of queue hooks/,
     );
     await confirm(page, "Purge");
     assertEquals((await hooks.groups()).map(({ tenant }) => tenant), [undefined]);

@@ -91,7 +91,7 @@ queueTest("the page names the true reason why jobs wait", async (page, queue, op
   await queue.enqueue(3, { tenant: "globex" });
   await queue.tenant("empty").pause();
   await open("state=ready");
-  await see(page, "No worker is taking the ready messages");
+  await see(page, "No worker is taking the ready jobs");
   await see(page, "Held back: 1 paused tenant.");
   await checkScreens(page, "no-worker");
   await queue.tenant("globex").pause();

@@ -257,7 +257,7 @@ browserTest(
     await waitForText(page, "Locks", (await waiter).fencingToken);
     await follow(page, "Queues");
     await page.getByRole("row", { name: "mail 1 0 0" }).waitFor();
-    await waitForText(page, "Queues", "No worker is taking the ready messages");
+    await waitForText(page, "Queues", "No worker is taking the ready jobs");
     await checkScreens(page, "queues");
 
     await press(page, "Sign out");
@@ -411,9 +411,9 @@ browserTest("a failed job is found with its error, retried and purged in the das
 
   const page = await openDashboard(browser, cluster);
   await signIn(page, "admin-token");
-  await page.getByText("4 queue messages have failed").getByRole("link", { name: "shop/mail (3)" }).waitFor();
+  await page.getByText("4 jobs have failed").getByRole("link", { name: "shop/mail (3)" }).waitFor();
   await page.getByRole("link", { name: "default in database bank (1)" }).waitFor();
-  await checkScreens(page, "failed-messages-notice");
+  await checkScreens(page, "failed-jobs-notice");
   await press(page, "Sign out");
   await signIn(page, "shop-token");
   await follow(page, "Queues");
@@ -430,7 +430,7 @@ browserTest("a failed job is found with its error, retried and purged in the das
   assertEquals(await page.locator("tbody small").allInnerTexts(), oldestFirst.toReversed());
   await page.locator("tr", { hasText: "ada@" }).locator("th summary").click();
   await page.getByText('"to": "ada@example.com"').waitFor();
-  await checkScreens(page, "failed-messages");
+  await checkScreens(page, "failed-jobs");
   await press(page.locator("tr", { hasText: "eve@" }), "Delete");
   await confirm(page, "Delete");
   for (
@@ -444,13 +444,13 @@ browserTest("a failed job is found with its error, retried and purged in the das
     await confirm(page, label);
     assertEquals(await sent, `${to}@example.com`);
   }
-  await waitForText(page, "Queue shop/mail", "No failed messages");
-  await page.getByLabel("Message id").fill(id);
+  await waitForText(page, "Queue shop/mail", "No failed jobs");
+  await page.getByLabel("Job id").fill(id);
   await press(page, "Find");
-  await waitForText(page, "Queue shop/mail", "This message is delayed");
+  await waitForText(page, "Queue shop/mail", "This job is delayed");
   await page.locator("summary").click();
   await page.getByText('the end", at: 1970-01-01').waitFor();
-  await checkScreens(page, "message-lookup");
+  await checkScreens(page, "job-lookup");
   await press(page, "Run now");
   await confirm(page, "Run now");
   await waitForText(page, "Queue shop/mail", "completed, cancelled, dropped or unknown");
@@ -458,7 +458,7 @@ browserTest("a failed job is found with its error, retried and purged in the das
   await follow(page, "Delayed");
   await press(page, "Purge");
   await confirm(page, "Purge");
-  await waitForText(page, "Queue shop/mail", "No delayed messages");
+  await waitForText(page, "Queue shop/mail", "No delayed jobs");
 });
 
 browserTest(
@@ -506,7 +506,7 @@ browserTest(
     await checkScreens(page, "queue-group");
     await press(page, "Purge");
     await confirm(page, "Purge");
-    await waitForText(page, "Queue orders", "No ready messages");
+    await waitForText(page, "Queue orders", "No ready jobs");
     assertEquals((await orders.stats()).ready, 1);
   },
 );
@@ -532,6 +532,6 @@ browserTest(
     await checkScreens(page, "long-error");
     await press(page, "Delete");
     await confirm(page, "Delete");
-    await waitForText(page, "Queue ..", "No failed messages");
+    await waitForText(page, "Queue ..", "No failed jobs");
   },
 );

@@ -53,13 +53,13 @@ export function toSubject({ db, name }) {
   return { db: db ?? "", key: hasPlainKeys(db ?? "") ? name : [name] };
 }
 
-/** The state with the most messages. @param {Record<State, number>} counts */
+/** The state with the most jobs. @param {Record<State, number>} counts */
 export function findLargestState(counts) {
   return STATES.toSorted((a, b) => counts[b] - counts[a])[0];
 }
 
-/** The number of messages in all states. @param {Record<State, number>} counts */
-export function countMessages(counts) {
+/** The number of jobs in all states. @param {Record<State, number>} counts */
+export function countJobs(counts) {
   return STATES.reduce((sum, state) => sum + counts[state], 0);
 }
 
@@ -75,7 +75,7 @@ export function post(queue, operation, json) {
 }
 
 /**
- * Names what holds back the messages of a queue or a tenant, apart from its workers.
+ * Names what holds back the jobs of a queue or a tenant, apart from its workers.
  * @param {Stats} stats
  */
 export function formatHolds(stats) {
@@ -128,7 +128,7 @@ function formatSettings(settings) {
     rate_limit && `Rate limit: ${rate(rate_limit)}.`,
     max_jobs && `At most ${pluralize(max_jobs, "job", "jobs")}.`,
     perTenant && `Each tenant: ${perTenant}.`,
-    failed_retention_ms && `Failed messages are deleted after ${exactDuration(failed_retention_ms)}.`,
+    failed_retention_ms && `Failed jobs are deleted after ${exactDuration(failed_retention_ms)}.`,
   ].filter(Boolean).join(" ");
 }
 
@@ -163,7 +163,7 @@ export function queueControls(app, queue, { whole, shown: { stats, settings } })
  * @param {Stats} stats @param {Settings} own @param {Settings} defaults
  */
 function isUnused(stats, own, defaults) {
-  return countMessages(stats) === 0 &&
+  return countJobs(stats) === 0 &&
     JSON.stringify([own.concurrency, own.rate_limit, own.max_jobs]) ===
       JSON.stringify([defaults.tenant_concurrency, defaults.tenant_rate_limit, defaults.tenant_max_jobs]);
 }
@@ -294,7 +294,7 @@ function settingsButton(app, queue, settings, warning) {
     ),
     rateRow("rate_limit"),
     input(
-      "Days to keep failed messages",
+      "Days to keep failed jobs",
       "retention",
       fraction("retention", MAX_RETENTION_DAYS),
       "Older ones are deleted at once. This cannot be undone.",
@@ -330,7 +330,7 @@ async function readChanges(queue, settings, initial, form) {
   return changes;
 }
 
-/** A warning in a dialog that deletes failed messages. @param {string} groups those that they block */
+/** A warning in a dialog that deletes failed jobs. @param {string} groups those that they block */
 export function unblockingNotice(groups) {
   return h(
     "p",
@@ -341,7 +341,7 @@ export function unblockingNotice(groups) {
 
 /** @param {App} app @param {QueueName} queue @param {Stats} stats */
 export function retryAllButton(app, queue, { failed }, label = "Retry all") {
-  const format = (/** @type {number} */ total) => pluralize(total, "failed message", "failed messages");
+  const format = (/** @type {number} */ total) => pluralize(total, "failed job", "failed jobs");
   return actionButton(app, {
     label,
     title: `Retry ${format(failed)} of ${formatTarget(queue)}?`,
@@ -352,9 +352,9 @@ export function retryAllButton(app, queue, { failed }, label = "Retry all") {
 
 /** @param {App} app @param {QueueName} queue @param {Stats} stats @param {State | "all"} state */
 export function purgeButton(app, queue, stats, state) {
-  const noun = state === "all" ? "message" : `${state} message`;
+  const noun = state === "all" ? "job" : `${state} job`;
   const format = (/** @type {number} */ total) => pluralize(total, noun, `${noun}s`);
-  const total = state === "all" ? countMessages(stats) : stats[state];
+  const total = state === "all" ? countJobs(stats) : stats[state];
   return actionButton(
     app,
     {
@@ -372,7 +372,7 @@ export function purgeButton(app, queue, stats, state) {
 }
 
 /**
- * The columns that link to a row's messages: its name, and its count in each state.
+ * The columns that link to a row's jobs: its name, and its count in each state.
  * @template {Record<State, number> & { name: string }} Row
  * @param {string} heading @param {(row: Row) => QueueName} locate
  * @param {(row: Row) => State | undefined} chooseState the state that the name links to
@@ -412,7 +412,7 @@ export function tenantTable(app, { db, name }, tenants) {
     Actions: app.identity.role !== "read" && ((tenant) => [
       (tenant.is_paused ? resumeButton : pauseButton)(app, locate(tenant)),
       tenant.failed > 0 && retryAllButton(app, locate(tenant), tenant, "Retry failed"),
-      countMessages(tenant) > 0 && purgeButton(app, locate(tenant), tenant, "all"),
+      countJobs(tenant) > 0 && purgeButton(app, locate(tenant), tenant, "all"),
     ]),
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Reading and editing the payload of a queue's message. A save is conditional on the payload that the user
- * has seen.
+ * Reading and editing a job's message, which is its payload. A save is conditional on the message that the
+ * user has seen.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { useRef, useState } from "preact/hooks";
 import { ApiError, request } from "./api.js";
 import { apiPath, formatName, toSubject } from "./queue_controls.js";
 import { ActionDialog } from "./widgets.js";
-/** @import { QueuedMessage } from "../api_types.ts" */
+/** @import { QueuedJob } from "../api_types.ts" */
 /** @import { QueueName } from "./queue_controls.js" */
 /** @import { App } from "./widgets.js" */
 
@@ -20,9 +20,9 @@ const UPGRADE_PENDING = "nothing was saved, because some nodes are too old to ch
 /**
  * @param {QueueName} queue @param {string} id
  * @param {{ full_preview?: boolean, signal?: AbortSignal }} options
- * @returns {Promise<QueuedMessage | null>} null if the queue has no such message
+ * @returns {Promise<QueuedJob | null>} null if the queue has no such job
  */
-export function loadMessage(queue, id, { signal, ...parameters } = {}) {
+export function loadJob(queue, id, { signal, ...parameters } = {}) {
   const path = apiPath(queue, `messages/${encodeURIComponent(id)}`, parameters);
   return request(path, { signal }).catch((error) => {
     if (error instanceof ApiError && error.status === 404) return null;
@@ -31,7 +31,7 @@ export function loadMessage(queue, id, { signal, ...parameters } = {}) {
 }
 
 /**
- * Loads a message's whole payload as display text.
+ * Loads a job's whole payload as display text.
  * @param {QueueName} queue @param {string} id @param {AbortSignal} [signal]
  * @returns {Promise<string>}
  */
@@ -42,28 +42,28 @@ export async function loadPayload(queue, id, signal) {
 
 /**
  * Returns a payload as JSON text, or undefined if that would lose types, and show a Date as a string.
- * @param {{ json?: unknown, v8?: string }} message
+ * @param {{ json?: unknown, v8?: string }} job
  */
 function formatExactJson({ json, v8 }) {
   return json !== undefined && v8 === undefined ? JSON.stringify(json, null, 2) : undefined;
 }
 
 /**
- * Opens a message in an editor. Its listing has only a preview, so whether it is exact as JSON is not known
- * before.
+ * Opens a job's message in an editor. A listing has only a preview, so whether the message is exact as JSON
+ * is not known before.
  * @param {App} app @param {QueueName} queue @param {string} id
  */
 export async function editMessage(app, queue, id) {
-  const message = await request(apiPath(queue, `messages/${id}`));
-  if (formatExactJson(message) === undefined) {
-    return app.notify("This message is not exact as JSON. Change it with queue.update().");
+  const job = await request(apiPath(queue, `messages/${id}`));
+  if (formatExactJson(job) === undefined) {
+    return app.notify("This job's message is not exact as JSON. Change it with queue.update().");
   }
-  app.showDialog(h(MessageEditor, { app, queue, message }));
+  app.showDialog(h(MessageEditor, { app, queue, job }));
 }
 
-/** @param {{ app: App, queue: QueueName, message: QueuedMessage }} props */
-function MessageEditor({ app, queue, message }) {
-  const { id } = message;
+/** @param {{ app: App, queue: QueueName, job: QueuedJob }} props */
+function MessageEditor({ app, queue, job }) {
+  const { id } = job;
   const [conflict, setConflict] = useState(/** @type {{ checksum?: string, text: string } | null} */ (null));
   /** The payloads that this dialog has sent. Any may have been saved although its response was lost. */
   const sent = useRef(/** @type {Set<string | undefined>} */ (new Set()));
@@ -84,7 +84,7 @@ function MessageEditor({ app, queue, message }) {
       if (error.reason === "levelTooLow") throw new Error(UPGRADE_PENDING);
       if (error.status !== 412) throw error;
     }
-    const current = await loadMessage(queue, id);
+    const current = await loadJob(queue, id);
     if (current === null) throw new Error("the job has been completed, cancelled or dropped");
     const stored = formatExactJson(current);
     if (stored === payload) return SAVED;
@@ -97,11 +97,11 @@ function MessageEditor({ app, queue, message }) {
     ActionDialog,
     {
       app,
-      title: `Edit message ${id} of queue ${formatName(queue)}`,
+      title: `Edit the message of job ${id} of queue ${formatName(queue)}`,
       label: conflict ? "Overwrite" : "Save",
       destructive: conflict !== null,
       subject: toSubject(queue),
-      run: ({ text = "" }) => save(text, (conflict ?? message).checksum),
+      run: ({ text = "" }) => save(text, (conflict ?? job).checksum),
     },
     h("p", null, "The job keeps its state and place, so a failed one still needs Retry."),
     h(
@@ -112,7 +112,7 @@ function MessageEditor({ app, queue, message }) {
         name: "text",
         rows: conflict ? 5 : 12,
         spellcheck: false,
-        defaultValue: formatExactJson(message),
+        defaultValue: formatExactJson(job),
       }),
     ),
     conflict && h(
@@ -122,7 +122,7 @@ function MessageEditor({ app, queue, message }) {
         "p",
         null,
         h("b", null, "Conflict: nothing was written."),
-        " This message has changed since you opened it. It is now:",
+        " The message has changed since you opened it. It is now:",
       ),
       h("pre", { tabindex: 0 }, conflict.text),
     ),

@@ -1,6 +1,6 @@
 /**
- * The queue views: the list of queues, the messages, groups and tenants of one queue, and the lookup of a
- * message by its id.
+ * The queue views: the list of queues, the jobs, groups and tenants of one queue, and the lookup of a
+ * job by its id.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import {
 import { Chart } from "./charts.js";
 import {
   apiPath,
-  countMessages,
+  countJobs,
   findLargestState,
   formatHolds,
   formatName,
@@ -40,18 +40,18 @@ import {
   tenantTable,
   unblockingNotice,
 } from "./queue_controls.js";
-import { editMessage, loadMessage, loadPayload } from "./queue_editor.js";
-/** @import { Queue, QueuedMessage, QueueMinute, QueueSettings } from "../api_types.ts" */
+import { editMessage, loadJob, loadPayload } from "./queue_editor.js";
+/** @import { Queue, QueuedJob, QueueMinute, QueueSettings } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 /** @import { QueueName, State, Stats, Summary } from "./queue_controls.js" */
 
 const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
-const PAGE_MESSAGES = 20;
+const PAGE_JOBS = 20;
 const LISTED_ROWS = 20;
 const PREVIEW_LENGTH = 300;
 /**
- * How long a ready message must wait before the dashboard warns that no worker is taking it. A free worker
- * takes a ready message within a second. This delay also spans more than two polls.
+ * How long a ready job must wait before the dashboard warns that no worker is taking it. A free worker
+ * takes a ready job within a second. This delay also spans more than two polls.
  */
 const UNATTENDED_MS = 5_000;
 /**
@@ -78,16 +78,16 @@ export function Queues(app) {
   if (!app.query.has("name")) return h(QueueList, app);
   const kind = app.query.get("state");
   if (kind === "groups" || kind === "tenants") return h(Subdivisions, { ...app, kind });
-  return h(app.query.has("id") ? Lookup : Messages, app);
+  return h(app.query.has("id") ? Lookup : Jobs, app);
 }
 
 /** @param {QueueName} queue @param {string | undefined} id */
-function linkToMessage({ db, name }, id) {
+function linkToJob({ db, name }, id) {
   return withQuery("#/queues", { db, name, id });
 }
 
 /**
- * Names the queues that are nearly full, paused, or have failed messages, blocked groups or stopped tenants,
+ * Names the queues that are nearly full, paused, or have failed jobs, blocked groups or stopped tenants,
  * among those that the viewer can read.
  * @param {App} app
  */
@@ -122,13 +122,13 @@ export function QueueNotices({ paused }) {
       withStoppedTenants.map((queue) => h("a", { href: linkTo(queue, "tenants") }, formatName(queue))),
     ),
     queueNotice(
-      `${pluralize(failedCount, "queue message has", "queue messages have")} failed`,
+      `${pluralize(failedCount, "job has", "jobs have")} failed`,
       failing.map((queue) =>
         h("a", { href: linkTo(queue, "failed") }, `${formatName(queue)} (${count(queue.failed)})`)
       ),
     ),
     queueNotice(
-      `Failed messages block ${pluralize(blockedCount, "group", "groups")}`,
+      `Failed jobs block ${pluralize(blockedCount, "group", "groups")}`,
       blocked.map((queue) =>
         h(
           "a",
@@ -195,7 +195,7 @@ function QueueList(app) {
   return useInventory(
     app,
     "Queues",
-    "No queue has messages, workers or recent work.",
+    "No queue has jobs, workers or recent work.",
     (/** @type {Queue[]} */ queues) =>
       table(queues, ({ db, name }) => JSON.stringify([db, name]), {
         Queue: (queue) =>
@@ -216,14 +216,14 @@ function QueueList(app) {
             isNearlyFull(queue) ? h("strong", null, size(queue.used_bytes)) : size(queue.used_bytes),
             formatLimit(queue),
           ),
-        "Oldest ready message": (queue) =>
+        "Oldest ready job": (queue) =>
           queue.age_ms === null ? "–" : [duration(queue.age_ms), unattendedNotice(app, queue)],
       }),
   );
 }
 
 /**
- * Renders a warning if no worker is taking a queue's messages that could start. One poll cannot show that,
+ * Renders a warning if no worker is taking a queue's jobs that could start. One poll cannot show that,
  * because a worker that is between two jobs holds no claim. The warning therefore appears only after a delay,
  * which restarts whenever one of the queue's counts shows progress.
  *
@@ -235,8 +235,8 @@ function unattendedNotice({ paused }, queue, shown = queue) {
   const isHeld = queue.is_at_limit || shown.is_paused || shown.is_at_limit || shown.waiting === shown.ready;
   if (paused || backlog_age_ms === null || isHeld) return null;
   const text = claimed === 0
-    ? "No worker is taking the ready messages."
-    : "No worker is free for the ready messages.";
+    ? "No worker is taking the ready jobs."
+    : "No worker is free for the ready jobs.";
   return h(DelayedNotice, {
     key: [claimed, completed, failed_attempts].join(),
     text: backlog_age_ms >= UNATTENDED_MS && text,
@@ -254,8 +254,8 @@ function DelayedNotice({ text }) {
 }
 
 /** @param {QueueName} queue */
-function messageSearch(queue, id = "") {
-  return searchForm("Message id", (text) => linkToMessage(queue, text.trim()), id);
+function jobSearch(queue, id = "") {
+  return searchForm("Job id", (text) => linkToJob(queue, text.trim()), id);
 }
 
 /** @param {string} label @param {(text: string) => string | Promise<string>} toLink */
@@ -271,32 +271,32 @@ function searchForm(label, toLink, defaultValue = "") {
 }
 
 /**
- * The view of a single message, looked up by its id. It polls, to follow the message through its states.
+ * The view of a single job, looked up by its id. It polls, to follow the job through its states.
  * @param {App} app
  */
 function Lookup(app) {
   const { query, paused } = app;
   const queue = { db: query.get("db"), name: query.get("name") ?? "" };
   const id = query.get("id") ?? "";
-  const result = useLiveData(linkToMessage(queue, id), {
+  const result = useLiveData(linkToJob(queue, id), {
     load: (signal) =>
       Promise.all([
-        loadMessage(queue, id, { full_preview: true, signal }),
+        loadJob(queue, id, { full_preview: true, signal }),
         request(apiPath(queue, "settings"), { signal }),
       ]),
     pollMs: POLL_MS,
     paused,
   });
-  const [message, settings] = result.data ?? [];
+  const [job, settings] = result.data ?? [];
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
-    messageSearch(queue, id),
+    jobSearch(queue, id),
     loadingState(app, result),
-    message === null && placeholder("Not found: the job is completed, cancelled, dropped or unknown."),
-    message && h("p", { role: "status" }, "This message is ", h("strong", null, message.state), "."),
-    message && messageTable(app, queue, settings, message.state, [message]),
-    h("div", { class: "toolbar" }, h("a", { href: linkTo(queue, message?.state) }, "Back to the queue")),
+    job === null && placeholder("Not found: the job is completed, cancelled, dropped or unknown."),
+    job && h("p", { role: "status" }, "This job is ", h("strong", null, job.state), "."),
+    job && jobTable(app, queue, settings, job.state, [job]),
+    h("div", { class: "toolbar" }, h("a", { href: linkTo(queue, job?.state) }, "Back to the queue")),
   );
 }
 
@@ -310,7 +310,7 @@ function stateTabs(queue, current, stats) {
     h("a", { href: linkTo(queue, tab), "aria-current": tab === current && "page" }, ...text);
   return h(
     "nav",
-    { class: "tabs", "aria-label": "Message states" },
+    { class: "tabs", "aria-label": "Job states" },
     STATES.map((tab) => link(tab, LABELS[tab], stats && !queue.group && ` ${count(stats[tab])}`)),
     !queue.group && link("groups", "Groups"),
     !queue.group && !queue.tenant && link("tenants", "Tenants"),
@@ -375,7 +375,7 @@ function Subdivisions(app) {
     h("div", { class: "toolbar" }, stateTabs(queue, kind, summary?.shown.stats)),
     loadingState(app, result),
     summary && rows.length === 0 &&
-      placeholder(`No message has a ${kind === "groups" ? "group" : "tenant"}.`),
+      placeholder(`No job has a ${kind === "groups" ? "group" : "tenant"}.`),
     rows.length > 0 && (kind === "groups" ? groupTable(queue, rows) : tenantTable(app, queue, rows)),
     rows.length >= limit && h(
       "p",
@@ -406,9 +406,7 @@ async function loadRows(queue, kind, limit, signal) {
   const rows = new Map(
     [largest, ...others].flat().map((row) => [JSON.stringify([row.tenant, row.name]), row]),
   );
-  return [...rows.values()].sort((a, b) =>
-    b.is_blocked - a.is_blocked || countMessages(b) - countMessages(a)
-  );
+  return [...rows.values()].sort((a, b) => b.is_blocked - a.is_blocked || countJobs(b) - countJobs(a));
 }
 
 /** The link to the state that has most of a tenant's jobs. @param {QueueName} queue */
@@ -419,7 +417,7 @@ function findTenantLink(queue) {
 }
 
 /** @param {App} app */
-function Messages(app) {
+function Jobs(app) {
   const { query, paused } = app;
   const queue = parseQueueName(query);
   const state = STATES.find((state) => state === query.get("state")) ?? "failed";
@@ -428,7 +426,7 @@ function Messages(app) {
     tenant: queue.tenant,
     group: queue.group,
     cursor: query.get("cursor"),
-    limit: PAGE_MESSAGES,
+    limit: PAGE_JOBS,
     reverse: state === "failed",
     preview: PREVIEW_LENGTH,
   });
@@ -453,7 +451,7 @@ function Messages(app) {
     filterLine(queue, "tenant", state),
     summary && queueControls(app, queue, summary),
     stats && activity && activityChart(stats, activity.minutes),
-    messageSearch(queue),
+    jobSearch(queue),
     filterLine(queue, "group", state),
     h(
       "div",
@@ -474,13 +472,13 @@ function Messages(app) {
         "p",
         { class: "notice" },
         `${
-          pluralize(stats.dropped, "older message was", "older messages were")
+          pluralize(stats.dropped, "older job was", "older jobs were")
         } deleted after the queue's retention.`,
       ),
     page && settings &&
       (page.messages.length === 0
-        ? placeholder(`No ${state} messages.`)
-        : messageTable(app, queue, settings, state, page.messages)),
+        ? placeholder(`No ${state} jobs.`)
+        : jobTable(app, queue, settings, state, page.messages)),
     h(
       "div",
       { class: "toolbar" },
@@ -509,10 +507,10 @@ function activityChart(queue, minutes) {
 }
 
 /**
- * Shows a one-line preview of a message's payload, which expands to the whole payload.
- * @param {{ queue: QueueName, message: QueuedMessage }} props
+ * Shows a one-line preview of a job's payload, which expands to the whole payload.
+ * @param {{ queue: QueueName, job: QueuedJob }} props
  */
-function FoldedPayload({ queue, message: { id, preview } }) {
+function FoldedPayload({ queue, job: { id, preview } }) {
   const [isOpen, setOpen] = useState(false);
   const { data, error } = useLiveData(id, {
     load: (signal) => loadPayload(queue, id, signal),
@@ -545,27 +543,27 @@ function foldedError(error) {
   );
 }
 
-/** Whether a group's messages in this state block it. @param {QueueSettings} settings @param {State} state */
+/** Whether a group's jobs in this state block it. @param {QueueSettings} settings @param {State} state */
 function blocksGroup({ group_concurrency }, state) {
   return state === "failed" && group_concurrency === 1;
 }
 
 /**
  * @param {App} app @param {QueueName} queue @param {QueueSettings} settings
- * @param {State} state @param {QueuedMessage[]} messages
+ * @param {State} state @param {QueuedJob[]} jobs
  */
-function messageTable(app, queue, settings, state, messages) {
-  const describe = (/** @type {string} */ id) => `message ${id} of queue ${formatName(queue)}`;
-  return table(messages, ({ id }) => id, {
-    Message: (
-      message,
+function jobTable(app, queue, settings, state, jobs) {
+  const describe = (/** @type {string} */ id) => `job ${id} of queue ${formatName(queue)}`;
+  return table(jobs, ({ id }) => id, {
+    Job: (
+      job,
     ) => [
-      h(FoldedPayload, { queue, message }),
-      h("small", { class: "id" }, h("a", { href: linkToMessage(queue, message.id) }, message.id)),
+      h(FoldedPayload, { queue, job }),
+      h("small", { class: "id" }, h("a", { href: linkToJob(queue, job.id) }, job.id)),
       // A name can be a URL, which would leave no width for the error in a column of its own.
-      ...nameLines({ ...queue, tenant: message.tenant ?? undefined, group: message.group }, state),
+      ...nameLines({ ...queue, tenant: job.tenant ?? undefined, group: job.group }, state),
     ],
-    Priority: messages.some(({ priority }) => priority !== 0) && (({ priority }) => priority),
+    Priority: jobs.some(({ priority }) => priority !== 0) && (({ priority }) => priority),
     Attempts: ({ attempts }) => count(attempts),
     [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
     "Last error": ({ error }) => error === null ? "–" : foldedError(error),
@@ -573,7 +571,7 @@ function messageTable(app, queue, settings, state, messages) {
       state === "failed" && actionButton(app, {
         label: "Retry",
         title: `Retry ${describe(id)}?`,
-        run: () => post(queue, "retry", { id }).then(() => "The message is ready again."),
+        run: () => post(queue, "retry", { id }).then(() => "The job is ready again."),
       }, "It becomes ready, with all its attempts."),
       state === "failed" &&
       button(
@@ -583,7 +581,7 @@ function messageTable(app, queue, settings, state, messages) {
       state === "delayed" && actionButton(app, {
         label: "Run now",
         title: `Run ${describe(id)} now?`,
-        run: () => post(queue, "retry", { id }).then(() => "The message is ready."),
+        run: () => post(queue, "retry", { id }).then(() => "The job is ready."),
       }, "It stops waiting, and keeps its attempts and last error."),
       actionButton(
         app,
@@ -591,7 +589,7 @@ function messageTable(app, queue, settings, state, messages) {
           label: "Delete",
           title: `Delete ${describe(id)}?`,
           destructive: true,
-          run: () => post(queue, "cancel", { id }).then(() => "The message was deleted."),
+          run: () => post(queue, "cancel", { id }).then(() => "The job was deleted."),
         },
         "This cancels the job, and cannot be undone." +
           (state === "failed" ? "" : " A running handler may keep working until it notices."),
@@ -602,7 +600,7 @@ function messageTable(app, queue, settings, state, messages) {
   });
 }
 
-/** Links to the tenant and the group of a message. @param {QueueName} queue @param {State} state */
+/** Links to the tenant and the group of a job. @param {QueueName} queue @param {State} state */
 function nameLines(queue, state) {
   const line = (/** @type {string} */ label, /** @type {string} */ name, /** @type {QueueName} */ target) =>
     h("small", null, label, h("a", { href: linkTo(target, state) }, name));
@@ -619,11 +617,11 @@ function purgeGroupButton(app, queue, settings, state) {
     app,
     {
       label: "Purge",
-      title: `Delete the ${state} messages of group ${group} in ${formatTarget(queue)}?`,
+      title: `Delete the ${state} jobs of group ${group} in ${formatTarget(queue)}?`,
       destructive: true,
       run: () =>
         post(queue, "purge", { state, tenant, group }).then(({ count }) =>
-          `Deleted ${pluralize(count, "message", "messages")}.`
+          `Deleted ${pluralize(count, "job", "jobs")}.`
         ),
     },
     "This includes any that arrive before you confirm. It cannot be undone.",
