@@ -7,7 +7,8 @@
 import { closest, distance } from "fastest-levenshtein";
 
 /**
- * Returns the known name that `name` is most likely a typo for, or undefined if none is close.
+ * Returns the known name that `name` is most likely a typo for, or undefined if none is close. Case counts
+ * only between names that are otherwise equally close.
  * @param {string} name
  * @param {readonly string[]} known
  * @param {readonly string[]} risky those that must not be suggested. If one is as close as the best match,
@@ -15,12 +16,11 @@ import { closest, distance } from "fastest-levenshtein";
  * @returns {string | undefined}
  */
 export function findSimilarName(name, known, risky = []) {
-  if (known.length === 0) return undefined;
-  const match = closest(name, known);
-  const edits = distance(name, match);
-  if (risky.some((other) => distance(name, other) === edits)) return undefined;
+  const countEdits = (/** @type {string} */ other) => distance(name.toLowerCase(), other.toLowerCase());
+  const edits = Math.min(...known.map(countEdits));
   // Allow fewer edits than the name has characters, so that some of it must match: "me" is not a typo for
   // "set".
   const maxEdits = Math.min(Math.max(2, Math.floor(name.length / 2)), name.length - 1);
-  return edits <= maxEdits ? match : undefined;
+  if (edits > maxEdits || risky.some((other) => countEdits(other) === edits)) return undefined;
+  return closest(name, known.filter((other) => countEdits(other) === edits));
 }

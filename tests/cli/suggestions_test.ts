@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { parseCommandLine } from "../../src/cli/command_line.ts";
 import { COMMANDS } from "../../src/cli/commands.ts";
-import { suggestion, UsageError } from "../../src/cli/errors.ts";
+import { nearest, suggestion, UsageError } from "../../src/cli/errors.ts";
 import { run } from "../support/cli/capture.ts";
 
 const parse = (...positionals: string[]) => parseCommandLine(COMMANDS, positionals);
@@ -35,4 +35,11 @@ Deno.test("no typo of a destructive command or option leads to a suggestion of o
 
 Deno.test("drafty server points to --node", async () => {
   assertStringIncludes((await run("server")).err, "--node");
+});
+
+Deno.test("a suggestion ignores case, except to choose between names that differ only in it", async () => {
+  assertEquals(await nearest("ACME", ["ACNE", "acme"]), "acme");
+  assertEquals(await nearest("Acne", ["acme", "Acme"]), "Acme");
+  assertEquals(await nearest("IMPORT", ["export", { name: "import", destructive: true }]), undefined);
+  assertEquals(await nearest("ACME", []), undefined);
 });
