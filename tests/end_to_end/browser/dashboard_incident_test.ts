@@ -127,9 +127,12 @@ browserTest(
     const perTenant = page.getByRole("group", { name: "For each tenant" });
     await perTenant.getByLabel("Most jobs").fill("2");
     await perTenant.getByLabel("Starts per window").fill("5");
+    await press(page.getByRole("dialog"), "Configure");
+    await page.getByRole("alert").getByText("rate limit for each tenant needs both").waitFor();
+    await perTenant.getByLabel("Window in seconds").fill("60");
     await checkScreens(page, "tenant-settings");
     await confirm(page, "Configure");
-    await waitForText(page, "Queue hooks", "Each tenant: rate limit 5 in 1 s, at most 2 jobs.");
+    await waitForText(page, "Queue hooks", "Each tenant: rate limit 5 in 1 min, at most 2 jobs.");
     await row("globex").getByText("full").waitFor();
     await checkScreens(page, "tenants");
     await press(row(name), "Resume");
@@ -160,7 +163,18 @@ browserTest(
     );
     await press(page, "Configure");
     await page.getByLabel("Concurrency").fill("3");
+    await page.getByLabel("Window in seconds").clear();
+    await press(page.getByRole("dialog"), "Configure");
+    await page.getByRole("alert").getByText("fill in or clear both").waitFor();
+    await checkScreens(page, "half-a-rate-limit");
+    await page.getByLabel("Window in seconds").fill("30");
     await confirm(page, "Configure");
+    assertEquals((await acme.settings()).rateLimit, { max: 5, windowMs: 30_000 });
+    await waitForText(page, "Queue hooks", "Rate limit: 5 in 30 s");
+    await press(page, "Configure");
+    for (const label of ["Starts per window", "Window in seconds"]) await page.getByLabel(label).clear();
+    await confirm(page, "Configure");
+    assertEquals((await acme.settings()).rateLimit, { max: 5, windowMs: 60_000 });
     assertEquals([(await acme.settings()).concurrency, (await hooks.settings()).concurrency], [3, null]);
 
     await hooks.pause();

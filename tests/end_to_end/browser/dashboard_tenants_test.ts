@@ -40,51 +40,75 @@ const see = (page: Page, text: string | RegExp) => waitForText(page, "Queue hook
 const claim = (cluster: ApiCluster) =>
   cluster.json("POST /v1/queues/hooks/claim", { json: { ttl_ms: 3_600_000 } });
 
-queueTest("editing a job loses neither the draft nor another's change", async (page, queue, open) => {
-  const { id } = await queue.enqueue("original", { backoffScheduleMs: [] });
-  void queue.listen(() => Promise.reject("expected"), { onError() {} });
-  await eventually("a failed job", WAIT_TIMEOUT_MS, async () => (await queue.stats()).failed === 1);
-  const read = async () => (await queue.get(id))?.message;
-  const dialog = page.getByRole("dialog");
-  const editor = dialog.getByRole("textbox");
-  await open("state=failed");
-  await press(page, "Edit");
-  await editor.fill('"mine"');
-  // This is a node's response during a rolling upgrade.
-  const json = { error: "upgrade the nodes first", reason: "levelTooLow", outcome: "not_done" };
-  await page.route(/update/, (route) => route.fulfill({ status: 409, json }), { times: 1 });
-  await press(dialog, "Save");
-  await dialog.getByText("save again once all are upgraded").waitFor();
-  // The other change commits while the save is on its way.
-  await page.route(/update/, (route) => queue.update(id, "theirs").then(() => route.continue()), {
-    times: 1,
-  });
-  await press(dialog, "Save");
-  await dialog.getByRole("alert").getByText('"theirs"').waitFor();
-  assertEquals([await read(), await editor.inputValue()], ["theirs", '"mine"']);
-  await checkScreens(page, "job-conflict");
-  await queue.update(id, new Date(0));
-  await press(dialog, "Overwrite");
-  await dialog.getByRole("alert").getByText("1970").waitFor();
-  await confirm(page, "Overwrite");
-  assertEquals(await read(), "mine");
-
-  for (const [lost, next] of [["first", "first"], ["second", "third"]]) {
+queueTest(
+  "editing a job loses neither the draft nor another's change",
+  async (page, queue, open, cluster) => {
+    const dialog = page.getByRole("dialog");
+    const editor = dialog.getByRole("textbox");
+    for (const [state, delayMs] of [["delayed", 3_600_000], ["ready", 0]] as const) {
+      const { id } = await queue.enqueue("original", { delayMs });
+      await open(`state=${state}`);
+      await page.getByRole("link", { name: id }).waitFor();
+      await press(page, "Edit");
+      await editor.fill('"edited"');
+      await confirm(page, "Save");
+      const job = await queue.get(id);
+      assertEquals([job?.state, job?.message], [state, "edited"]);
+    }
     await press(page, "Edit");
-    await editor.fill(`"${lost}"`);
-    await loseNextResponse(page, "POST");
+    await claim(cluster);
+    await editor.fill('"too late"');
     await press(dialog, "Save");
-    await dialog.getByText("Outcome unknown").waitFor();
-    await editor.fill(`"${next}"`);
-    await confirm(page, "Save");
-    assertEquals(await read(), next);
-  }
+    await dialog.getByText("a worker is running the job").waitFor();
+    page.once("dialog", (question) => question.accept());
+    await confirm(page, "Cancel");
+    await open("state=claimed");
+    await page.locator(".payload", { hasText: "edited" }).waitFor();
+    assertEquals(await page.locator("tbody").getByRole("button").allInnerTexts(), ["Delete"]);
 
-  await press(page, "Edit");
-  await queue.cancel(id);
-  await press(dialog, "Save");
-  await dialog.getByText("completed, cancelled or dropped").waitFor();
-});
+    const { id } = await queue.enqueue("original", { backoffScheduleMs: [] });
+    void queue.listen(() => Promise.reject("expected"), { onError() {} });
+    await eventually("a failed job", WAIT_TIMEOUT_MS, async () => (await queue.stats()).failed === 1);
+    const read = async () => (await queue.get(id))?.message;
+    await open("state=failed");
+    await press(page, "Edit");
+    await editor.fill('"mine"');
+    // This is a node's response during a rolling upgrade.
+    const json = { error: "upgrade the nodes first", reason: "levelTooLow", outcome: "not_done" };
+    await page.route(/update/, (route) => route.fulfill({ status: 409, json }), { times: 1 });
+    await press(dialog, "Save");
+    await dialog.getByText("save again once all are upgraded").waitFor();
+    // The other change commits while the save is on its way.
+    await page.route(/update/, (route) => queue.update(id, "theirs").then(() => route.continue()), {
+      times: 1,
+    });
+    await press(dialog, "Save");
+    await dialog.getByRole("alert").getByText('"theirs"').waitFor();
+    assertEquals([await read(), await editor.inputValue()], ["theirs", '"mine"']);
+    await checkScreens(page, "job-conflict");
+    await queue.update(id, new Date(0));
+    await press(dialog, "Overwrite");
+    await dialog.getByRole("alert").getByText("1970").waitFor();
+    await confirm(page, "Overwrite");
+    assertEquals(await read(), "mine");
+
+    for (const [lost, next] of [["first", "first"], ["second", "third"]]) {
+      await press(page, "Edit");
+      await editor.fill(`"${lost}"`);
+      await loseNextResponse(page, "POST");
+      await press(dialog, "Save");
+      await dialog.getByText("Outcome unknown").waitFor();
+      await editor.fill(`"${next}"`);
+      await confirm(page, "Save");
+      assertEquals(await read(), next);
+    }
+
+    await press(page, "Edit");
+    await queue.cancel(id);
+    await press(dialog, "Save");
+    await dialog.getByText("completed, cancelled or dropped").waitFor();
+  },
+);
 
 queueTest("the page names the true reason why jobs wait", async (page, queue, open, cluster) => {
   for (const job of [1, 2]) await queue.enqueue(job, { tenant: "acme", group: "g" });
@@ -146,6 +170,8 @@ queueTest("the largest and the paused tenants are listed, and a mistyped one is 
   await find("limited");
   await see(page, "At most 5 jobs");
   assertEquals(await page.getByText("has no jobs").count(), 0);
+  await find("ACME-CORP");
+  await see(page, 'Did you mean "acme-corp"?');
   await find("acme-corp ");
   const warning = 'Tenant "acme-corp " has no jobs or settings. Did you mean "acme-corp"?';
   await see(page, warning);
@@ -165,21 +191,36 @@ queueTest("the largest and the paused tenants are listed, and a mistyped one is 
 });
 
 queueTest("a queue and a tenant are paused for a while, or until resumed", async (page, queue, open) => {
+  const maxMinutes = MAX_QUEUE_DELAY_MS / 60_000;
   await queue.enqueue("job", { tenant: "acme" });
   for (const [query, jobs] of [["tenant=acme", queue.tenant("acme")], ["", queue]] as const) {
     await open(query);
     await page.getByText("Only tenant").waitFor({ state: query ? "visible" : "detached" });
-    for (const minutes of [MAX_QUEUE_DELAY_MS / 60_000, 90.5, undefined]) {
-      await press(page, "Pause");
+    /** Asserts that the pause then has `leftMinutes` to go, and that the page says when it ends. */
+    const pause = async (label: string, minutes: number | undefined, leftMinutes: number | undefined) => {
+      await press(page, label);
       await page.getByLabel("Duration in minutes").fill(`${minutes ?? ""}`);
-      await confirm(page, "Pause");
+      await confirm(page, label);
       const { isPaused, pausedUntil } = await jobs.stats();
       assert(isPaused);
-      const leftMinutes = pausedUntil && (pausedUntil.getTime() - Date.now()) / 60_000;
-      assert(minutes ? Math.abs(leftMinutes! - minutes) < 5 : leftMinutes === undefined, `${leftMinutes}`);
-      await press(page, "Resume");
-      await confirm(page, "Resume");
-    }
+      const left = pausedUntil && (pausedUntil.getTime() - Date.now()) / 60_000;
+      assert(leftMinutes ? Math.abs(left! - leftMinutes) < 5 : left === undefined, `${left}`);
+      const end = leftMinutes === maxMinutes
+        ? `.*${pausedUntil?.getFullYear()}`
+        : leftMinutes
+        ? "\\d"
+        : "it is resumed";
+      await page.getByRole("status").getByText(new RegExp(`^The \\w+ is paused until ${end}`)).waitFor();
+    };
+    await pause("Pause", 90.5, 90.5);
+    await checkScreens(page, `timed-pause-${query ? "tenant" : "queue"}`);
+    await pause("Extend pause", maxMinutes, maxMinutes);
+    await pause("Extend pause", 1, maxMinutes);
+    await pause("Extend pause", undefined, undefined);
+    await page.getByRole("button", { name: "Extend pause" }).waitFor({ state: "detached" });
+    await press(page, "Resume");
+    await confirm(page, "Resume");
+    assertEquals((await jobs.stats()).isPaused, false);
   }
 });
 

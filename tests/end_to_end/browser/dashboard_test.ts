@@ -485,6 +485,7 @@ browserTest(
     await press(page, "Configure");
     await page.getByLabel("Concurrency", { exact: true }).first().fill("7");
     await page.getByLabel("Starts per window").first().fill("100");
+    await page.getByLabel("Window in seconds").first().fill("1");
     await checkScreens(page, "queue-settings");
     await confirm(page, "Configure");
     await waitForText(page, "Queue orders", "Concurrency: 7");

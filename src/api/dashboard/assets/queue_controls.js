@@ -150,7 +150,7 @@ export function queueControls(app, queue, { whole, shown: { stats, settings } })
       { class: "toolbar" },
       h("p", { class: "aside" }, formatSettings(settings)),
       app.identity.role !== "read" && [
-        stats.is_paused ? resumeButton(app, queue) : pauseButton(app, queue, warning),
+        ...pauseButtons(app, queue, stats, warning),
         settingsButton(app, queue, settings, warning),
       ],
     ),
@@ -172,10 +172,8 @@ function isUnused(stats, own, defaults) {
 function UnusedTenant({ queue }) {
   const path = apiPath(queue, "tenants", { limit: MAX_LISTED_ROWS });
   /** @type {{ data?: { tenants: Tenant[] } }} */
-  const { data: { tenants } = { tenants: [] } } = useLiveData(path, {
-    load: (signal) => request(path, { signal }),
-  });
-  const others = tenants.filter(({ name }) => name !== queue.tenant);
+  const { data } = useLiveData(path, { load: (signal) => request(path, { signal }) });
+  const others = data?.tenants.filter(({ name }) => name !== queue.tenant) ?? [];
   const similarName = findSimilarName(queue.tenant ?? "", others.map(({ name }) => name));
   const similar = others.find(({ name }) => name === similarName);
   const href = similar && linkTo({ ...queue, tenant: similar.name }, findLargestState(similar));
@@ -189,40 +187,41 @@ function UnusedTenant({ queue }) {
   );
 }
 
-/** @param {App} app @param {QueueName} queue @param {ComponentChild} [warning] that the tenant is unused */
-function pauseButton(app, queue, warning) {
+/**
+ * The buttons that start, extend and end a pause. One that lasts until it is resumed cannot be extended.
+ * @param {App} app @param {QueueName} queue @param {Stats} stats
+ * @param {ComponentChild} [warning] that the tenant is unused
+ */
+function pauseButtons(app, queue, { is_paused, paused_until }, warning) {
   const { tenant } = queue;
+  const noun = tenant ? "tenant" : "queue";
   /** @param {Record<string, string>} form */
   const run = async ({ minutes }) => {
     const forMs = minutes ? Math.round(Number(minutes) * 60_000) : undefined;
     await post(queue, "pause", { tenant, for_ms: forMs });
-    return `The ${tenant ? "tenant" : "queue"} is paused${forMs ? ` for ${exactDuration(forMs)}` : ""}` +
+    // A longer pause stays, so only the node knows the end. The pause has succeeded even if this read fails.
+    const stats = await request(apiPath(queue, "stats", { tenant })).catch(() => ({ is_paused: true }));
+    const end = stats.paused_until === null ? " until it is resumed" : "";
+    return `The ${noun} is ${stats.is_paused ? formatPause(stats) + end : "no longer paused"}` +
       (warning ? ", but had no jobs or settings." : ".");
   };
-  return actionButton(
-    app,
-    { label: "Pause", title: `Pause ${formatTarget(queue)}?`, subject: toSubject(queue), run },
-    "No worker gets another of its jobs. Running jobs finish, and enqueues continue.",
-    field("Duration in minutes", {
-      name: "minutes",
-      type: "number",
-      min: 0.001,
-      max: MAX_PAUSE_MINUTES,
-      step: "any",
-      placeholder: "Until resumed",
-    }),
-    warning,
-  );
-}
-
-/** @param {App} app @param {QueueName} queue */
-function resumeButton(app, queue) {
-  const { tenant } = queue;
-  return actionButton(app, {
-    label: "Resume",
-    title: `Resume ${formatTarget(queue)}?`,
-    run: () => post(queue, "resume", { tenant }).then(() => `The ${tenant ? "tenant" : "queue"} is resumed.`),
-  }, "Idle workers start its jobs at once, unless something else holds them back.");
+  const input = { name: "minutes", type: "number", min: 0.001, max: MAX_PAUSE_MINUTES, step: "any" };
+  const hint = "Counted from now. A longer pause stays.";
+  const [label, verb] = is_paused ? ["Extend pause", "Extend the pause of"] : ["Pause", "Pause"];
+  return [
+    (!is_paused || paused_until) && actionButton(
+      app,
+      { label, title: `${verb} ${formatTarget(queue)}?`, subject: toSubject(queue), run },
+      "No worker gets another of its jobs. Running jobs finish, and enqueues continue.",
+      field("Duration in minutes", { ...input, placeholder: "Until resumed" }, hint),
+      warning,
+    ),
+    is_paused && actionButton(app, {
+      label: "Resume",
+      title: `Resume ${formatTarget(queue)}?`,
+      run: () => post(queue, "resume", { tenant }).then(() => `The ${noun} is resumed.`),
+    }, "Idle workers start its jobs at once, unless something else holds them back."),
+  ];
 }
 
 /**
@@ -238,7 +237,7 @@ function settingsButton(app, queue, settings, warning) {
     if (name.endsWith("rate_limit")) {
       const limit = /** @type {Settings["rate_limit"]} */ (value);
       initial[`${name}.max`] = toText(limit?.max);
-      initial[`${name}.window`] = toText(limit?.window_ms ?? 1_000, 1_000);
+      initial[`${name}.window`] = toText(limit?.window_ms, 1_000);
     } else initial[name] = toText(Number(value));
   }
   /** @param {Record<string, string>} form */
@@ -319,24 +318,24 @@ async function readChanges(queue, settings, initial, form) {
     if (isChanged(name)) changes[name] = toNumber(name);
     const [maxField, windowField] = [`${name}.max`, `${name}.window`];
     if (!isChanged(maxField) && !isChanged(windowField)) continue;
-    const stored = (await request(apiPath(queue, "settings", { tenant: queue.tenant })))[name];
-    const max = isChanged(maxField) ? toNumber(maxField) : stored?.max;
-    if (!max && !isChanged(maxField)) {
-      throw new Error('"Window in seconds" has no effect alone; also fill in "Starts per window"');
+    if (!form[maxField] !== !form[windowField]) {
+      const limit = name === "rate_limit" ? "the rate limit" : "the rate limit for each tenant";
+      throw new Error(
+        `${limit} needs both "Starts per window" and "Window in seconds"; fill in or clear both`,
+      );
     }
-    const windowMs = isChanged(windowField) ? toNumber(windowField, 1_000) : stored?.window_ms;
-    changes[name] = max ? { max, window_ms: windowMs ?? 1_000 } : null;
+    const stored = (await request(apiPath(queue, "settings", { tenant: queue.tenant })))[name];
+    const max = !isChanged(maxField) && stored?.max || toNumber(maxField);
+    const windowMs = !isChanged(windowField) && stored?.window_ms || toNumber(windowField, 1_000);
+    changes[name] = max && { max, window_ms: windowMs };
   }
   return changes;
 }
 
 /** A warning in a dialog that deletes failed jobs. @param {string} groups those that they block */
 export function unblockingNotice(groups) {
-  return h(
-    "p",
-    { class: "notice" },
-    `The next job of ${groups} will start, once no failed one is left in it.`,
-  );
+  const text = `The next job of ${groups} will start, once no failed one is left in it.`;
+  return h("p", { class: "notice" }, text);
 }
 
 /** @param {App} app @param {QueueName} queue @param {Stats} stats */
@@ -410,7 +409,7 @@ export function tenantTable(app, { db, name }, tenants) {
     ...linkColumns("Tenant", locate, findLargestState),
     "Held back": (tenant) => h(needsAttention(tenant) ? "strong" : "span", null, formatHolds(tenant) || "–"),
     Actions: app.identity.role !== "read" && ((tenant) => [
-      (tenant.is_paused ? resumeButton : pauseButton)(app, locate(tenant)),
+      ...pauseButtons(app, locate(tenant), tenant),
       tenant.failed > 0 && retryAllButton(app, locate(tenant), tenant, "Retry failed"),
       countJobs(tenant) > 0 && purgeButton(app, locate(tenant), tenant, "all"),
     ]),

@@ -88,7 +88,7 @@ function MessageEditor({ app, queue, job }) {
     if (current === null) throw new Error("the job has been completed, cancelled or dropped");
     const stored = formatExactJson(current);
     if (stored === payload) return SAVED;
-    if (current.state === "claimed") throw new Error("a worker is running the job; save when it has failed");
+    if (current.state === "claimed") throw new Error("a worker is running the job; save again if it fails");
     const isUnchanged = current.checksum === checksum; // the job was claimed, and no longer is
     if (isUnchanged || sent.current.has(stored)) return save(text, current.checksum);
     setConflict({ checksum: current.checksum, text: stored ?? await loadPayload(queue, id) });
@@ -103,7 +103,11 @@ function MessageEditor({ app, queue, job }) {
       subject: toSubject(queue),
       run: ({ text = "" }) => save(text, (conflict ?? job).checksum),
     },
-    h("p", null, "The job keeps its state and place, so a failed one still needs Retry."),
+    h(
+      "p",
+      null,
+      `The job keeps its state and place${job.state === "failed" ? ", so it still needs Retry" : ""}.`,
+    ),
     h(
       "label",
       { class: "field" },

@@ -471,9 +471,7 @@ function Jobs(app) {
       h(
         "p",
         { class: "notice" },
-        `${
-          pluralize(stats.dropped, "older job was", "older jobs were")
-        } deleted after the queue's retention.`,
+        `The queue's retention deleted ${pluralize(stats.dropped, "older job", "older jobs")}.`,
       ),
     page && settings &&
       (page.messages.length === 0
@@ -555,9 +553,7 @@ function blocksGroup({ group_concurrency }, state) {
 function jobTable(app, queue, settings, state, jobs) {
   const describe = (/** @type {string} */ id) => `job ${id} of queue ${formatName(queue)}`;
   return table(jobs, ({ id }) => id, {
-    Job: (
-      job,
-    ) => [
+    Job: (job) => [
       h(FoldedPayload, { queue, job }),
       h("small", { class: "id" }, h("a", { href: linkToJob(queue, job.id) }, job.id)),
       // A name can be a URL, which would leave no width for the error in a column of its own.
@@ -573,7 +569,7 @@ function jobTable(app, queue, settings, state, jobs) {
         title: `Retry ${describe(id)}?`,
         run: () => post(queue, "retry", { id }).then(() => "The job is ready again."),
       }, "It becomes ready, with all its attempts."),
-      state === "failed" &&
+      state !== "claimed" &&
       button(
         "Edit",
         () => editMessage(app, queue, id).catch(({ message }) => app.notify(`Failed: ${message}`)),
