@@ -211,7 +211,7 @@ testOnProcesses("status, explain and queue stats lead to a full queue and to a f
   assertMatch(status, /^warning: queue space is 8\d% full/m);
   const explanation = await run("explain");
   assertMatch(explanation, /^Healthy, but queue space is 8\d% full/);
-  assertMatch(explanation, /^Queue space is 8\d% full[^]*^1 queue message has failed/m);
+  assertMatch(explanation, /^Queue space is 8\d% full[^]*^1 job has failed/m);
   assert(!`${status}${explanation}`.includes("tenant"));
   assertMatch(await run("queue stats"), /full: tenant-b\nwarning: failed messages: tenant-a\n$/);
   const { usedBytes, limitBytes } = await client.queue("tenant-b").stats();

@@ -142,7 +142,7 @@ function explainQuota({ usedBytes = 0, quotaBytes = Infinity }: NodeReport): str
     `the store uses ${percent}% of its storage quota (${formatSize(usedBytes)} of ${
       formatSize(quotaBytes)
     }), and writes that exceed it are ` +
-    "rejected: delete keys or queue messages that you no longer need, or raise storage.quota_bytes on every voter",
+    "rejected: delete keys or jobs that you no longer need, or raise storage.quota_bytes on every voter",
   ];
 }
 
@@ -162,8 +162,8 @@ export function explainFullQueue(
 
 function explainFailedMessages({ failedMessages = 0 }: NodeReport): string[] {
   if (failedMessages === 0) return [];
-  const messages = formatCount(failedMessages, "queue message has", "queue messages have");
-  return [`${messages} failed: drafty queue stats shows where, and drafty queue list shows why`];
+  const jobs = formatCount(failedMessages, "job has", "jobs have");
+  return [`${jobs} failed: drafty queue stats shows where, and drafty queue list shows why`];
 }
 
 function explainHeldQueues(leader: NodeReport): string[] {
