@@ -255,13 +255,11 @@ export class Recorder {
   }
 
   #captureNode(host: Host): NodeState {
-    const { id, isPaused } = host;
+    const { id, isPaused, stopReason } = host;
     const view = host.view();
     const before = this.#nodes.get(host);
     const isWiped = view === undefined && host.disk.paths().length === 0;
     const hasSlowDisk = host.diskFaults.syncMs >= MIN_SLOW_SYNC_MS;
-    // An error's parenthesis lists the usual causes in production, which do not apply here.
-    const stopReason = host.stopReason?.replace(/ \(possible causes: .*\)/, "");
     const hasSameFaults = before?.state.isPaused === isPaused && before.state.hasSlowDisk === hasSlowDisk &&
       before.state.stopReason === stopReason;
     // A server returns the same view until its next input.

@@ -18,9 +18,13 @@ export class DivergedError extends DraftyError {
   override readonly fault = "machine";
   /** The first entry that differs, or the last one at which the states matched. */
   readonly index: number;
+  /** What the node found: the message without its advice for an operator. */
+  readonly problem: string;
 
   constructor(event: Divergence) {
-    super(formatDivergence(event));
+    const { problem, advice } = describeDivergence(event);
+    super(`${problem}; ${advice}`);
+    this.problem = problem;
     this.code = event.kind;
     this.index = event.index;
   }
@@ -28,14 +32,28 @@ export class DivergedError extends DraftyError {
 
 type Divergence = Extract<RaftEvent, { kind: "diverged" | "disputed" | "contradicted" }>;
 
-function formatDivergence(event: Divergence): string {
+const CAUSES =
+  "possible causes: a different build or state machine than on its peers, or faulty memory or disk";
+
+function describeDivergence(event: Divergence): { problem: string; advice: string } {
   switch (event.kind) {
     case "diverged":
-      return formatDiverged(event.index);
+      return {
+        problem: `this node's state diverged from the majority at entry ${event.index} and must not be read`,
+        advice: CAUSES,
+      };
     case "disputed":
-      return formatDisputed(event.index, event.by);
+      return {
+        problem: `this node's state diverged from ${event.by.length > 1 ? "nodes" : "node"} ` +
+          `${event.by.join(" and ")} at entry ${event.index}, with no majority on either side`,
+        advice: `${CAUSES}; any of the data directories may hold the only correct copy`,
+      };
     case "contradicted":
-      return formatConflict(event.index, event.leader);
+      return {
+        problem: `committed entry ${event.index} conflicts with the log of the leader, node ${event.leader}`,
+        advice: "the other nodes were started from older data, as after adopt; check their data paths and " +
+          "mounts. Nothing was changed; this data directory has the writes that they lost, and may be the only copy",
+      };
   }
 }
 
@@ -53,23 +71,4 @@ export class SnapshotRefusedError extends DraftyError {
     });
     this.sender = sender;
   }
-}
-
-const CAUSES =
-  "possible causes: a different build or state machine than on its peers, or faulty memory or disk";
-
-function formatDiverged(index: number): string {
-  return `this node's state diverged from the majority at entry ${index} and must not be read (${CAUSES})`;
-}
-
-function formatDisputed(index: number, nodes: readonly number[]): string {
-  const others = `${nodes.length > 1 ? "nodes" : "node"} ${nodes.join(" and ")}`;
-  return `this node's state diverged from ${others} at entry ${index}, with no majority on either side (${CAUSES}); ` +
-    "any of the data directories may hold the only correct copy";
-}
-
-function formatConflict(index: number, leader: number): string {
-  return `committed entry ${index} conflicts with the log of the leader, node ${leader}: the other nodes were started ` +
-    "from older data, as after adopt; check their data paths and mounts. Nothing was changed; this data " +
-    "directory has the writes that they lost, and may be the only copy";
 }
