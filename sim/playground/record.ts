@@ -20,7 +20,7 @@ import { findScenario, SCENARIOS } from "../scenarios/mod.ts";
 import { BUGS } from "./bugs.ts";
 import { DELAY_MS, favour, type Lesson, LessonContext } from "./context.ts";
 import { Recorder } from "./recorder.ts";
-import type { LessonInfo, Recording, Violation } from "./recording.ts";
+import type { LessonInfo, Recording } from "./recording.ts";
 import { reviewRun } from "./reviews.ts";
 import { findExcerpts, findRuleSource } from "./source.ts";
 import { SANDBOX, TOUR } from "./tour.ts";
@@ -32,17 +32,6 @@ const MAX_NODES = 7;
  * minutes to watch at the default speed.
  */
 const MAX_RUN_MS = 300_000;
-/** How much later a violation may come in a replay with correct rules, which wait for more replies. */
-const VIOLATION_DELAY_MS = 2_000;
-/** The part of a violation's text that says what was harmed, by invariant. */
-const SUBJECTS: Readonly<Record<string, RegExp>> = {
-  "election-safety": /term \d+/,
-  "log-matching": /entry \d+ of term \d+/,
-  "leader-completeness": /entry \d+ of term \d+/,
-  "committed-on-quorum": /entry \d+ of term \d+/,
-  // The term is that of whichever entry took the place of the first.
-  "state-machine-safety": /entry \d+/,
-};
 
 /** Thrown through a lesson's script when the user intervenes. */
 class Interruption extends Error {}
@@ -61,37 +50,6 @@ export async function record(fragment: string, untilMs = 0): Promise<Recording> 
 
 function isSimulation(link: URLSearchParams): boolean {
   return ["seed", "scenario", "bug", "nodes", "storm"].some((field) => link.has(field));
-}
-
-/**
- * Returns the time of a violation's cause: the wrong decision after which the violation happens even if every
- * later decision is correct. A binary search replays the run to find it, since the latest wrong decision may
- * be harmless, or belong to another bug.
- *
- * @param fragment the link of a lesson. A run of the simulator is too long to replay so often.
- * @param decisionsMs the times of the wrong decisions up to the violation, in order; at least one
- */
-export function findCause(fragment: string, violation: Violation, decisionsMs: readonly number[]): number {
-  const link = new URLSearchParams(fragment);
-  for (const command of link.getAll("do")) if (parseInt(command) > violation.atMs) link.delete("do", command);
-  const isInevitable = (bugEndMs?: number) =>
-    recordLesson(link, violation.atMs + VIOLATION_DELAY_MS, { bugEndMs }).violations
-      .some((each) => identify(each) === identify(violation));
-  let last = decisionsMs.length - 1;
-  for (let first = 0; first < last;) {
-    const middle = (first + last) >>> 1;
-    if (isInevitable(decisionsMs[middle])) last = middle;
-    else first = middle + 1;
-  }
-  return decisionsMs[last] ?? 0;
-}
-
-/**
- * Returns what a violation has in common with its counterpart in a replay: the invariant, and the entry or
- * term that it concerns. The rest of its text may name the winner of an election that went differently.
- */
-function identify({ invariant, text }: Violation): string {
-  return `${invariant} ${SUBJECTS[invariant]?.exec(text)?.[0] ?? text}`;
 }
 
 /**

@@ -174,3 +174,18 @@ export interface Violation {
   /** Further lines, or "". */
   readonly details: string;
 }
+
+/** Where a violation came from. */
+export interface Trace {
+  readonly violation: Violation;
+  /** The time of the wrong decision that caused it. */
+  readonly causeMs: number;
+  /** An earlier violation that another bug caused. */
+  readonly earlier?: {
+    readonly violation: Violation;
+    /** The name of that bug's mutant. */
+    readonly bug: string;
+    /** The write, such as "x=2", if the violation is that a leader lacks one. */
+    readonly lostWrite: string | undefined;
+  };
+}

@@ -16,7 +16,7 @@ export const SANDBOX: Lesson = {
     c.clear();
     c.advance(400);
     c.explain(
-      "Raft keeps copies of data in agreement while nodes and links fail. These are real drafty nodes on a simulated network: once they have a leader, press “Isolate the leader”. New to Raft? Start with the tour.",
+      "Raft keeps copies of data in agreement while nodes and links fail. These are real drafty nodes on a simulated network: once they have a leader, press “Isolate the leader”. Crash is under “All controls”. New to Raft? Start with the tour.",
       () => c.nodes.some((node) => c.isUp(node)),
     );
   },

@@ -4,13 +4,14 @@
  * @module
  */
 import "./no_code_generation.ts";
-import { findCause, record } from "./record.ts";
+import { traceViolation } from "./causes.ts";
+import { record } from "./record.ts";
 
 const page = self as unknown as MessagePort;
 
-page.onmessage = async ({ data: { id, fragment, untilMs, violation, decisionsMs } }) => {
+page.onmessage = async ({ data: { id, fragment, untilMs, violation } }) => {
   try {
-    const result = violation ? findCause(fragment, violation, decisionsMs) : await record(fragment, untilMs);
+    const result = violation ? traceViolation(fragment, violation) : await record(fragment, untilMs);
     page.postMessage({ id, result });
   } catch (error) {
     page.postMessage({ id, error: error instanceof Error ? error.message : String(error) });

@@ -172,7 +172,8 @@ export function Client(view) {
         h(
           "label",
           null,
-          "Send to ",
+          h("span", null, "Send "),
+          "to ",
           dropdown("Send to", target, [[0, "the leader"], ...nodeOptions(frame.nodes, "node ")], setTarget),
         ),
       ),

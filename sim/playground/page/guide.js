@@ -4,9 +4,8 @@
  * @module
  */
 import { h } from "preact";
-import { findDecisions } from "./player.js";
 import { button, card, findLeader, formatTime } from "./widgets.js";
-/** @import { LessonInfo, Recording, Source, Violation } from "../recording.ts" */
+/** @import { LessonInfo, Recording, Source, Trace, Violation } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
 /** @param {{ recording: Recording }} props */
@@ -183,17 +182,25 @@ function reveal(element) {
  * @param {View} view
  */
 export function Alarm(view) {
-  const { player: { traced, isPlaying, nowMs }, recording: { captions }, frame } = view;
+  const { player: { traced, isPlaying, nowMs }, recording: { captions, lessons }, frame } = view;
   const decision = frame.events.find(({ kind }) => kind === "bug");
   const decisionLine = decision &&
     h("p", null, h("b", null, "The bug acts in this step: "), decision.text, ".");
   /** @param {boolean} isNew @param {import("preact").ComponentChildren[]} lines */
   const banner = (isNew, ...lines) =>
-    // Playback stops at a violation, and the reason may be scrolled out of view.
-    h("div", { class: "alarm", role: "alert", ref: isNew ? reveal : null }, ...lines);
+    // Playback stops at a violation, and the reason may be scrolled out of view. The key makes the cause
+    // a new banner, so that it is revealed too.
+    h("div", {
+      key: traced ? "cause" : "violation",
+      class: "alarm",
+      role: "alert",
+      ref: isNew ? reveal : null,
+    }, ...lines);
   if (traced) {
-    const when = traced.atMs > frame.atMs && `Later, at ${formatTime(traced.atMs)}, `;
-    return banner(true, decisionLine, h("p", null, when, formatViolation(traced)));
+    const { violation, earlier } = traced;
+    const when = violation.atMs > frame.atMs && `Later, at ${formatTime(violation.atMs)}, `;
+    const violationLine = h("p", null, when, formatViolation(violation));
+    return banner(true, decisionLine, violationLine, earlier && earlierLine(earlier, lessons));
   }
   const violations = findLatestViolations(view);
   const violatedMs = violations[0]?.atMs;
@@ -223,9 +230,26 @@ function formatViolation({ title, text }) {
   return [h("b", null, `${title} is violated: `), text, "."];
 }
 
+/**
+ * Says what another bug had broken before the violation that was traced.
+ * @param {NonNullable<Trace["earlier"]>} earlier @param {readonly LessonInfo[]} lessons
+ */
+function earlierLine({ violation: { atMs, title, text }, bug, lostWrite }, lessons) {
+  const harm = lostWrite ? `lost the write ${lostWrite}` : `violated ${title}`;
+  const bugTitle = lessons.find(({ name }) => name === bug)?.title;
+  return h(
+    "p",
+    null,
+    h("b", null, `Before that, another bug had ${harm}: `),
+    `with “${bugTitle}”, at ${formatTime(atMs)}, ${text}.`,
+  );
+}
+
 /** @param {View} view @param {Violation} violation */
 function causeButton({ player, recording, frame }, violation) {
-  const lastMs = findDecisions(recording, violation).at(-1);
+  const lastMs = recording.frames.findLast(({ atMs, events }) =>
+    atMs <= violation.atMs && events.some(({ kind }) => kind === "bug")
+  )?.atMs;
   if (lastMs === undefined) return null;
   if (recording.lesson) return button("Go back to the cause", () => player.seekCause(violation));
   // A run of the simulator cannot be traced, and the latest wrong decision need not be the cause.

@@ -3,7 +3,7 @@
  *
  * @module
  */
-/** @import { Frame, Recording, Violation } from "../recording.ts" */
+/** @import { Frame, Recording, Trace, Violation } from "../recording.ts" */
 
 /** Simulated time to record beyond the playhead. */
 const LOOKAHEAD_MS = 4_000;
@@ -30,8 +30,8 @@ export class Player {
   /** How many links were opened, which lets the views reset their state. */
   openCount = 0;
   /**
-   * The violation whose cause the playhead is at.
-   * @type {Violation | undefined}
+   * The trace of the violation whose cause the playhead is at.
+   * @type {Trace | undefined}
    */
   traced;
   /** Whether the worker has been replaying the run for a noticeable time. */
@@ -130,7 +130,7 @@ export class Player {
    * Pauses at a point in time.
    *
    * @param {number} atMs
-   * @param {Violation} [traced] the violation that was caused at that time
+   * @param {Trace} [traced] the trace of the violation that was caused at that time
    */
   seek(atMs, traced) {
     this.isPlaying = false;
@@ -143,8 +143,9 @@ export class Player {
     this.seek(this.nowMs);
     // This request would supersede a recording.
     while (this.#isLoading) await new Promise(requestAnimationFrame);
-    const decisionsMs = this.recording && findDecisions(this.recording, violation);
-    this.seek(await this.#request({ violation, decisionsMs }), violation);
+    /** @type {Trace} */
+    const trace = await this.#request({ violation });
+    this.seek(trace.causeMs, trace);
   }
 
   /** The times at which the arrow keys stop: every step and every caption. */
@@ -181,7 +182,7 @@ export class Player {
     else void this.#extend();
   }
 
-  /** @param {number} atMs @param {Violation} [traced] */
+  /** @param {number} atMs @param {Trace} [traced] */
   #moveTo(atMs, traced) {
     // Pausing in place, as selecting a message does, keeps the explanation.
     if (traced || atMs !== this.nowMs) this.traced = traced;
@@ -256,16 +257,4 @@ function findNextPause({ captions, frames }, afterMs) {
 /** @param {Frame} frame */
 export function isStep({ events }) {
   return events.length > 0;
-}
-
-/**
- * The times at which a bug made a wrong decision, up to a violation.
- *
- * @param {Recording} recording @param {Violation} violation
- */
-export function findDecisions({ frames }, violation) {
-  return frames.filter(({ atMs, events }) =>
-    atMs <= violation.atMs && events.some(({ kind }) => kind === "bug")
-  )
-    .map(({ atMs }) => atMs);
 }

@@ -12,6 +12,12 @@ import { assertAccessible, browserTest, isInView, openPage, saveScreenshot } fro
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 
+/** About what a phone's browser leaves of a screen of 375 × 667. */
+const SHORT_PHONE = { width: 375, height: 553 };
+/** Node 3 commits x=2 alone, and node 5 then leads without it. */
+const LOST_WRITE = "lesson=sandbox&do=946+partition+1&do=947+put+1+x+1" +
+  "&do=2189+bug+commits-on-one&do=2190+partition+3&do=2191+put+3+x+2";
+
 async function checkScreens(page: Page, name: string): Promise<void> {
   for (const [width, colorScheme] of [[375, "dark"], [1280, "light"]] as const) {
     await page.setViewportSize({ width, height: 900 });
@@ -295,7 +301,15 @@ playgroundTest("each violation stops playback and leads to its own cause", async
     await button(page, "Play").waitFor();
   }
 
-  await page.setViewportSize({ width: 375, height: 667 });
+  await page.setViewportSize(SHORT_PHONE);
+  await open(
+    `${LOST_WRITE}&do=3301+bug+reads-without-quorum&do=3302+put+5+x+3&do=3303+get+5+x&t=3363`,
+  );
+  await button(page, "Go back to the cause").click();
+  await see(page, ".alarm", /readConfirmed.*another bug had lost the write x=2: with “Minority commit”/);
+  await saveScreenshot(page, "playground-phone-two-bugs", false);
+  for (const part of [".alarm", ".cluster"]) assert(await isInView(page.locator(part)), part);
+
   await open(
     "lesson=sandbox&do=700+bug+commits-on-one&do=701+partition+1&do=702+put+1+x+1" +
       "&do=733+bug+reads-without-quorum&do=734+get+1+x&do=1800+partition+2&t=2271",
@@ -351,8 +365,10 @@ playgroundTest("a stop shows all its violations, and blames only what was traced
     "do=915+bug+no-consistency-check&do=916+partition+1&do=917+put+1+x+a&do=2248+partition+3&do=3115+heal&t=3500",
   );
   await button(page, "Continue").click();
-  await see(page, ".caption", /^Node 1 has stopped itself: .* diverged from the majority at entry 3 [^(]*$/);
+  await see(page, ".caption", /^Node 1 has stopped itself: .* diverged from the majority at entry 3 [^;]*$/);
   await button(page, "Play").waitFor();
+  await open(`${LOST_WRITE}&do=3301+heal&t=11415`);
+  await see(page, ".caption", /^Node 3 has stopped itself: .* the leader, node 5\. A drafty node/);
   await open("do=1000+wipe+1&do=1000+wipe+2&do=1000+wipe+3&t=2000");
   await see(page, ".caption", "Node 1 has stopped itself: too few intact nodes");
 });
@@ -424,6 +440,7 @@ playgroundTest(
     };
     await open("lesson=sandbox");
     await assertInView(page.locator(".caption"), button(page, "Copy link"), button(page, "Put"));
+    await see(page, ".caption", "Crash is under “All controls”");
     await page.getByLabel("Timeline").fill("1000");
     await button(page, "Isolate the leader").click();
     await see(page, ".caption", "Press “Put”");
@@ -434,6 +451,12 @@ playgroundTest(
     await saveScreenshot(page, "playground-phone-new-leader", false);
     await assertInView(page.locator(".caption"), page.locator(".operations li"));
     assertEquals(await page.evaluate("scrollY"), 0);
+    await page.setViewportSize(SHORT_PHONE);
+    for (const label of ["Key", "Value"]) {
+      const input = page.getByLabel(label, { exact: true });
+      await input.fill("colour");
+      assertEquals(await input.evaluate((input) => input.scrollWidth - input.clientWidth), 0, label);
+    }
     await page.evaluate("scrollTo(0, document.body.scrollHeight)");
     await assertInView(...await page.locator(".logs tbody th").all());
   },

@@ -4,8 +4,9 @@ import CLASSROOM from "../../../docs/learn/classroom.md" with { type: "text" };
 import PAPER from "../../../docs/learn/paper.md" with { type: "text" };
 import GUIDE from "../../../docs/learn/playground.md" with { type: "text" };
 import { BUGS } from "../../../sim/playground/bugs.ts";
-import { findCause, record, recordLesson } from "../../../sim/playground/record.ts";
-import type { Frame, Recording } from "../../../sim/playground/recording.ts";
+import { traceViolation } from "../../../sim/playground/causes.ts";
+import { record, recordLesson } from "../../../sim/playground/record.ts";
+import type { Frame, Recording, Trace } from "../../../sim/playground/recording.ts";
 import { TOUR } from "../../../sim/playground/tour.ts";
 import { RAFT_RULES, type Rules } from "../../../src/raft/mod.ts";
 import { runVariant, type Variant } from "../../../sim/mod.ts";
@@ -92,29 +93,39 @@ Deno.test("a bug acts only while it is switched on", () => {
   assertEquals(findViolated(play("1000 bug commits-on-one", "1001 bug off", ...write)), []);
 });
 
-/** Returns the rule that is blamed for the last violation of an invariant, and the time of its decision. */
-function blame(fragment: string, invariant?: string): [string | undefined, number] {
+/** Traces the last violation of an invariant, and adds the `rule` that decided wrongly. */
+function blame(fragment: string, invariant?: string): Trace & { rule: string | undefined } {
   const run = recordLesson(new URLSearchParams(fragment), fragment.includes("do=") ? 9_000 : 0);
   const violation = run.violations.findLast((each) => each.invariant === invariant);
   assert(violation, fragment);
-  const findDecision = ({ events }: Frame) => events.find(({ kind }) => kind === "bug");
-  const decisions = run.frames.filter((frame) => frame.atMs <= violation.atMs && findDecision(frame));
-  const atMs = findCause(fragment, violation, decisions.map(({ atMs }) => atMs));
-  return [findDecision(frameAt(run, atMs))?.text.match(/\((\w+) returned/)?.[1], atMs];
+  const trace = traceViolation(fragment, violation);
+  const decision = frameAt(run, trace.causeMs).events.find(({ kind }) => kind === "bug");
+  return { ...trace, rule: decision?.text.match(/\((\w+) returned/)?.[1] };
 }
 
 slowTest("a violation is traced to the decision that caused it, not to the latest one", () => {
   for (const { name, harm } of BUGS) {
     const [rule] = Object.keys(findMutant(name)?.rules ?? {});
-    assertEquals(blame(`lesson=${name}`, harm)[0], rule, name);
+    const trace = blame(`lesson=${name}`, harm);
+    assertEquals([trace.rule, trace.earlier], [rule, undefined], name);
   }
   const lostWrite = "do=1000+bug+commits-on-one&do=1001+partition+1&do=1002+put+1+x+1";
+  assertEquals(blame(`${lostWrite}&do=1100+bug+off`, "committed-on-quorum").rule, "quorumIndex");
   // The second bug acts on the read, which would return nothing without it too.
-  const [rule, atMs] = blame(
+  const { rule, causeMs, earlier } = blame(
     `${lostWrite}&do=3000+bug+reads-without-quorum&do=3001+get+2+x`,
     "linearizability",
   );
-  assertEquals([rule, atMs < 1_200], ["quorumIndex", true]);
+  assertEquals([rule, causeMs < 1_200, earlier], ["quorumIndex", true, undefined]);
+});
+
+slowTest("a trace names the write that another bug had lost before", () => {
+  const { rule, earlier } = blame(
+    "do=946+partition+1&do=947+put+1+x+1&do=2189+bug+commits-on-one&do=2190+partition+3&do=2191+put+3+x+2" +
+      "&do=3301+bug+reads-without-quorum&do=3302+put+5+x+3&do=3303+get+5+x",
+    "linearizability",
+  );
+  assertEquals([rule, earlier?.bug, earlier?.lostWrite], ["readConfirmed", "commits-on-one", "x=2"]);
 });
 
 slowTest("a second bug is blamed only for its own harm, whatever the timing", () => {
@@ -129,9 +140,11 @@ slowTest("a second bug is blamed only for its own harm, whatever the timing", ()
       ];
       commands.push(`${ms + 1_100} partition ${leaderAt(play(...commands), ms + 1_100)}`);
       const fragment = commands.map((command) => `do=${command}`).join("&");
-      const [rule, atMs] = blame(fragment, "leader-completeness");
-      assertEquals([rule, Math.floor(atMs)], ["quorumIndex", ms + 32], fragment);
-      if (second === "no-consistency-check") assertEquals(blame(fragment, "log-matching")[0], "prevMatches");
+      const { rule, causeMs } = blame(fragment, "leader-completeness");
+      assertEquals([rule, Math.floor(causeMs)], ["quorumIndex", ms + 32], fragment);
+      if (second === "no-consistency-check") {
+        assertEquals(blame(fragment, "log-matching").rule, "prevMatches");
+      }
     }
   }
 });
