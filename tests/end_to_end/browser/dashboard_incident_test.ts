@@ -135,6 +135,10 @@ browserTest(
     await waitForText(page, "Queue hooks", "Each tenant: rate limit 5 in 1 min, at most 2 jobs.");
     await row("globex").getByText("full").waitFor();
     await checkScreens(page, "tenants");
+    for (const width of [700, 800, 900, 1024]) {
+      await page.setViewportSize({ width, height: 800 });
+      assertEquals(await page.evaluate("document.documentElement.scrollWidth - innerWidth"), 0, `${width}`);
+    }
     await press(row(name), "Resume");
     await confirm(page, "Resume");
     await press(row("globex"), "Pause");
