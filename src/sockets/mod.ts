@@ -58,13 +58,22 @@ export async function openConnection(
     if (isSelfConnection(connection)) {
       throw new Deno.errors.ConnectionRefused("nothing is listening (TCP self-connection)");
     }
-    connection.setNoDelay(true);
+    trySocketOption(() => connection?.setNoDelay(true));
     return connection;
   } catch (error) {
     connection?.close();
     throw signal.aborted ? signal.reason : error;
   } finally {
     signal.removeEventListener("abort", abort);
+  }
+}
+
+/** Sets a socket option that the connection can do without, and ignores a failure. */
+export function trySocketOption(set: () => void): void {
+  try {
+    set();
+  } catch {
+    // Deno throws while a write is blocked. If the socket is broken, the next read or write reports that.
   }
 }
 

@@ -4,7 +4,8 @@
  * @module
  */
 import type { AcceptFailure, ByteStream, Port, Schedule, Traffic } from "../../runtime/mod.ts";
-import { closeQuietly, isSocketError, SocketStream } from "./socket_stream.ts";
+import { trySocketOption } from "../../sockets/mod.ts";
+import { closeQuietly, SocketStream } from "./socket_stream.ts";
 import { after } from "../timers.ts";
 
 /**
@@ -31,13 +32,7 @@ export class AcceptingPort implements Port {
     schedule?: Schedule,
   ): void {
     const serveConnection = (connection: Deno.TcpConn) => {
-      // `setNoDelay` throws if the client has already reset the connection.
-      try {
-        connection.setNoDelay(true);
-      } catch (error) {
-        if (!isSocketError(error)) throw error;
-        return closeQuietly(connection);
-      }
+      trySocketOption(() => connection.setNoDelay(true));
       serve(new SocketStream(connection, this.traffic));
     };
     this.#acceptLoops = Promise.all(

@@ -13,7 +13,7 @@
  * @module
  */
 import type { Readable } from "node:stream";
-import { checkTlsIntake } from "../../sockets/mod.ts";
+import { checkTlsIntake, trySocketOption } from "../../sockets/mod.ts";
 import { closeQuietly } from "../net/socket_stream.ts";
 
 /** A dynamic import, so that CLI commands that don't use TLS never load it. */
@@ -37,12 +37,8 @@ export class SocketBridge extends Duplex {
     this.remoteAddress = connection.remoteAddr.hostname;
     this.remotePort = connection.remoteAddr.port;
     this.localAddress = connection.localAddr.hostname;
-    try {
-      connection.setNoDelay(true);
-      connection.setKeepAlive(true);
-    } catch {
-      // The connection has already been reset. The first read will report that.
-    }
+    trySocketOption(() => connection.setNoDelay(true));
+    trySocketOption(() => connection.setKeepAlive(true));
   }
 
   /**
