@@ -1,5 +1,6 @@
 /** HTTP/2 behavior that depends on the handler. The rest is in `http2_conformance_test.ts`. */
 import { assertEquals, assertRejects } from "@std/assert";
+import { concat } from "@std/bytes";
 import type { HttpRequest } from "../../../src/net/http/mod.ts";
 import { STREAM_WINDOW_BYTES } from "../../../src/net/http/http2.ts";
 import { FLAG, FRAME } from "../../../src/net/http/http2_frames.ts";
@@ -10,6 +11,7 @@ import {
   PING_FRAME,
   PREFACE,
   requestFrames,
+  resetFrame,
   windowFrame,
 } from "../../support/api/http2_frames.ts";
 import { hello } from "../../support/api/test_listener.ts";
@@ -18,25 +20,43 @@ import { TOKEN, VirtualServer } from "../../support/api/virtual_server.ts";
 const OPEN = endlessRequest("/", TOKEN, 0);
 const data = (byteCount: number, flags = 0) => frame(FRAME.data, flags, 1, new Uint8Array(byteCount));
 
-Deno.test("a connection window update gets an immediate reply, at most once per DATA frame", async () => {
-  const client = await new VirtualServer().connect().send(PREFACE, OPEN, data(7, FLAG.endStream));
-  client.takeFrames();
-  await client.send(windowFrame(100), windowFrame(100));
-  assertEquals(client.text, String.fromCharCode(...windowFrame(7)));
+const DENO = { ...TOKEN, "user-agent": "Deno/2" };
+
+/** Returns a function that sends frames as one read, and returns the reply. No request gets a response. */
+async function connectToSilentServer(): Promise<(...frames: Uint8Array[]) => Promise<string>> {
+  const client = await new VirtualServer(() => new Promise(() => {})).connect().send(PREFACE);
+  return async (...frames) => {
+    client.takeFrames();
+    return (await client.send(concat(frames))).text;
+  };
+}
+
+const windowText = (byteCount: number) => String.fromCharCode(...windowFrame(byteCount));
+
+Deno.test("input from Deno that gets no response is acknowledged at once", async () => {
+  const exchange = await connectToSilentServer();
+  assertEquals(await exchange(endlessRequest("/", DENO, 0)), windowText(1));
+  assertEquals(await exchange(frame(FRAME.settings, FLAG.ack, 0, new Uint8Array())), windowText(1));
+  // The 2 bytes that were lent are paid back.
+  assertEquals(await exchange(data(10)), windowText(8));
+  assertEquals(await exchange(data(0, FLAG.endStream)), "");
+  assertEquals(await exchange(windowFrame(100), windowFrame(100, 0)), windowText(1));
+  assertEquals(await exchange(resetFrame(0)), windowText(1));
+  assertEquals(await exchange(requestFrames(1, "/", DENO), resetFrame(1)), windowText(1));
 });
 
-Deno.test("a read that leaves a request unfinished gets an immediate reply", async () => {
-  const server = new VirtualServer(() => new Promise(() => {}));
-  const client = await server.connect().send(PREFACE, OPEN, data(7, FLAG.endStream));
-  const exchange = async (...frames: Uint8Array[]) => {
-    client.takeFrames();
-    return (await client.send(...frames)).text;
-  };
-  const second = (byteCount: number, flags = 0) => frame(FRAME.data, flags, 3, new Uint8Array(byteCount));
-  const headers = frame(FRAME.headers, FLAG.endHeaders, 3, OPEN.subarray(9)); // the same fields
-  assertEquals(await exchange(headers), String.fromCharCode(...windowFrame(7)));
-  assertEquals(await exchange(second(5)), String.fromCharCode(...windowFrame(5)));
-  assertEquals(await exchange(second(3, FLAG.endStream)), "");
+Deno.test("a read that completes a request is acknowledged by the response alone", async () => {
+  const exchange = await connectToSilentServer();
+  assertEquals(await exchange(requestFrames(0, "/", DENO)), "");
+  const post = requestFrames(1, "/", DENO, new Uint8Array(5));
+  assertEquals(await exchange(resetFrame(0), post, windowFrame(100)), "");
+});
+
+Deno.test("other clients than Deno get no extra acknowledgements", async () => {
+  const exchange = await connectToSilentServer();
+  for (const input of [OPEN, data(5), windowFrame(100), resetFrame(0)]) {
+    assertEquals(await exchange(input), "");
+  }
 });
 
 function createStreamingEcho(): VirtualServer {
