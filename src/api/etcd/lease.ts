@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { CallOptions } from "../../calls/mod.ts";
+import type { CallOptions, ReadOptions } from "../../calls/mod.ts";
 import type { ResponsePermit } from "../../service/mod.ts";
 import type { DescField } from "@bufbuild/protobuf";
 import { ETCD_DATABASE, type KeyRange, prefixEnd } from "../../../packraft/mod.ts";
@@ -74,8 +74,8 @@ export const LEASE_METHODS = [
     readOnly: true,
     async handle({ ID, keys }, call, options) {
       const { etcd, member, caller } = call;
-      if (keys) await takeTurn(call, options);
-      const lease = await etcd.timeToLive(ID, keys && findReadableRanges(caller.identity), options);
+      const read = keys ? await takeTurn(call, options) : options;
+      const lease = await etcd.timeToLive(ID, keys && findReadableRanges(caller.identity), read);
       const encoded = await encodeInSlices(call, pb.LeaseTimeToLiveResponseSchema.field.keys, lease.keys);
       return { ...toLeaseResponse(lease, member), grantedTTL: lease.grantedTtlSeconds, keys: encoded };
     },
@@ -87,8 +87,7 @@ export const LEASE_METHODS = [
     output: pb.LeaseLeasesResponseSchema,
     readOnly: true,
     async handle(_, call, options) {
-      await takeTurn(call, options);
-      const { revision, ids } = await call.etcd.leases(options);
+      const { revision, ids } = await call.etcd.leases(await takeTurn(call, options));
       const leases = await encodeInSlices(
         call,
         pb.LeaseLeasesResponseSchema.field.leases,
@@ -103,10 +102,17 @@ export const LEASE_METHODS = [
 /**
  * Waits for a leader, and then for this request's turn to build a large response. The order matters: holding
  * the turn while waiting for a leader would block the token's other large responses.
+ *
+ * @returns the options for the read. It needs no second confirmation, because the local state now has every
+ * write that preceded the request.
  */
-async function takeTurn({ etcd }: Call, options: CallOptions & { permit: ResponsePermit }): Promise<void> {
+async function takeTurn(
+  { etcd }: Call,
+  options: CallOptions & { permit: ResponsePermit },
+): Promise<ReadOptions> {
   await etcd.readRevision(options);
   await options.permit.acquire();
+  return { ...options, stale: true };
 }
 
 async function encodeInSlices(

@@ -255,6 +255,9 @@ export class UndoLog {
   positionAfter(clock: keyof ChangeTime, value: number, start = this.start): number {
     let low = start;
     let high = this.end;
+    // Most searches are for the present or for the compacted revision, which are at the ends of the log.
+    if (low < high && this.at(high - 1)[clock] <= value) return high;
+    if (low < high && this.at(low)[clock] > value) return low;
     while (low < high) {
       const middle = low + Math.floor((high - low) / 2);
       if (this.at(middle)[clock] <= value) low = middle + 1;

@@ -15,7 +15,6 @@ import {
 } from "../../../packraft/mod.ts";
 import { listCoveredRanges } from "../../auth/mod.ts";
 import {
-  type CallOptions,
   ClientError,
   decodeHistoryResult,
   decodeResult,
@@ -194,7 +193,7 @@ export class EtcdService<Kv> {
   async timeToLive(
     id: bigint,
     keys: boolean | readonly KeyRange[],
-    options?: CallOptions,
+    options?: ReadOptions,
   ): Promise<TimeToLiveResponse> {
     const ranges = keys === true ? [{ from: EMPTY, before: EMPTY }] : keys || [];
     const reports: AliasReport[] = [];
@@ -217,7 +216,7 @@ export class EtcdService<Kv> {
   }
 
   /** Lists the ids of etcd's leases, sorted by expiry. The caller needs access to the whole database. */
-  async leases(options?: CallOptions): Promise<{ revision: number; ids: bigint[] }> {
+  async leases(options?: ReadOptions): Promise<{ revision: number; ids: bigint[] }> {
     // Sort with a heap, because unlike `Array.sort` it can work in short steps that do not block the event
     // loop.
     const heap = new Heap<{ alias: bigint; remainingMs: number; order: number; heapIndex: number }>(
@@ -306,7 +305,7 @@ export class EtcdService<Kv> {
   async #visitLeases(
     alias: bigint,
     ranges: readonly KeyRange[],
-    options: CallOptions | undefined,
+    options: ReadOptions | undefined,
     visit: (report: AliasReport) => void,
   ): Promise<number> {
     let revision: number | undefined;
@@ -314,7 +313,7 @@ export class EtcdService<Kv> {
       const { results } of this.#store.queryStream(
         "aliasedLeases",
         { database, alias, ranges },
-        pickCallOptions(options),
+        { ...pickCallOptions(options), stale: options?.stale },
       )
     ) {
       for (const result of results) {
