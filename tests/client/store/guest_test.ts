@@ -126,6 +126,25 @@ virtualTest("no loop over results blocks timers for more than a time slice", asy
   }
 });
 
+virtualTest(
+  "a Deno KV watch skips the events that a slow handler left in the socket",
+  async (_, host, store) => {
+    const compute = enableComputing(host);
+    const writers = Array.from({ length: COUNT }, () => new VirtualHost(store).client.database());
+    const seen: unknown[] = [];
+    let writes: Promise<unknown> | undefined;
+    for await (const [entry] of new Kv(new RpcCalls(host.rpc, host), "default").watch([["a"]])) {
+      // Each event is read separately, as large ones are.
+      writes ??= store.pass(100).then(() => Promise.all(writers.map((writer, n) => writer.put(["a"], n))));
+      seen.push(entry!.value);
+      if (entry!.value === COUNT - 1) break;
+      compute(TIME_SLICE_MS);
+    }
+    await writes;
+    assert(seen.length <= 4, `${seen}`);
+  },
+);
+
 virtualTest("a watch that is left during a pause loses no event", async (client, host) => {
   const compute = enableComputing(host);
   using watcher = client.watch();
