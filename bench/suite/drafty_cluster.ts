@@ -28,7 +28,8 @@ export class DraftyCluster extends NodeCluster implements Cluster {
   readonly #writer = createClient({ servers: this.servers, timeoutMs: TIMEOUT_MS });
 
   constructor({ programs, keys }: Settings, options: NodeClusterOptions = {}) {
-    super({ hasHttp: true, ...options });
+    // With failover, the leader would send Deno's KV client to a follower.
+    super({ hasHttp: true, kvFailover: "never", ...options });
     this.#keys = keys;
     for (const node of this.nodes) node.executable = programs.drafty;
   }
