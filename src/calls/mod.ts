@@ -133,7 +133,6 @@ export {
   type OutcomeOptions,
 } from "./enqueues.ts";
 export { formatJobError, RetryLaterError } from "./job_errors.ts";
-export type { JobWait } from "./job_waits.ts";
 export { addClaims, encodeErrorSummary, encodeJobResult, encodeRequestResult } from "./job_results.ts";
 export {
   checkedQueueState,
@@ -160,6 +159,7 @@ export {
   encodeTenant,
   type GroupInfo,
   type JobStats,
+  type JobWait,
   type TenantStats,
 } from "./queue_controls.ts";
 export {

@@ -79,8 +79,8 @@ export function suggestOption(name: string, known: readonly string[]): string | 
     return "only a Client's put(), delete(), deleteRange(), update(), increment(), touch(), " +
       "queue().enqueue() and atomic().commit() take a fence";
   }
-  if (name === "outcome" && known.includes("keysIfUndelivered")) {
-    return "only a Client's queue().enqueue() and atomic().enqueue() take an outcome";
+  if ((name === "outcome" || name === "after") && known.includes("keysIfUndelivered")) {
+    return "only a Client's queue().enqueue() and atomic().enqueue() take it";
   }
   const synonyms = SYNONYMS.flatMap(([pattern, options]) => pattern.test(given) ? options : []);
   // Never suggest "insecure" for a misspelled option, since it turns off a safeguard.

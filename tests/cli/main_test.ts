@@ -156,6 +156,7 @@ Deno.test({
       dataDirectory: "data directory",
       io: "I/O",
       lockLost: "lock lost",
+      resultLost: "result lost",
     };
     assertEquals(documented, Object.entries(EXIT_CODES).map(([name, code]) => [code, kinds[name] ?? name]));
 

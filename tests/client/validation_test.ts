@@ -75,6 +75,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     elect: ["l", () => {}],
     lockHolder: ["l"],
     waitForOutcome: ["l"],
+    getOutcomes: [["l"]],
     tryLock: ["l"],
     observe: ["l"],
     getMany: [[]],

@@ -1,5 +1,5 @@
 /** Long polls, scopes and paging of the queue operations. `contract_test.ts` calls each of them. */
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertObjectMatch, assertRejects } from "@std/assert";
 import { connect, ForbiddenError, RequestError, RpcClient } from "../../../src/client/mod.ts";
 import { Converters } from "../../../src/api/http/limits/slicing.ts";
 import { errorReply } from "../../../src/api/json/errors.ts";
@@ -91,8 +91,7 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
   assertEquals(await listAll(true), (await listAll(false)).toReversed());
   const lookUp = (name: string) =>
     cluster.json(`GET /v1/queues/${name}/messages/${first.messages[0].id}`, { as });
-  const { checksum: _, ...found } = await lookUp("shop/a");
-  assertEquals(found, first.messages[0]);
+  assertObjectMatch(await lookUp("shop/a"), { ...first.messages[0], outcome_key: null, lapses: 0 });
   assertEquals([(await lookUp("shop/b")).code, (await lookUp("bank")).code], ["notFound", "forbidden"]);
   assertEquals((await cluster.json("GET /v1/queues/shop/a/messages/mistyped", { as })).code, "notFound");
   const json = { json: 1, keys_if_undelivered: ["bank/pin"] };
@@ -198,6 +197,9 @@ testOnLoopback("a JSON worker puts a job of the largest size off, and its status
   assertEquals((await post("acknowledge", { receipt })).code, "claimLost");
   const { time, checksum: _, ...status } = await cluster.json(`GET /v1/queues/hooks/messages/${id}`);
   assertEquals(status, {
+    outcome_key: null,
+    lapses: 0,
+    waits_for: { reason: "delay", text: "It waits for its delay to end." },
     id,
     state: "delayed",
     tenant: null,
@@ -469,5 +471,38 @@ testOnLoopback(
       (await post("txn", { complete: { queue: "other", receipt: `${"0".repeat(20)}-1` } })).code,
       "forbidden",
     );
+  },
+);
+
+testOnLoopback(
+  "a job waits for outcomes in its token's scope, and is cancelled only in a given state",
+  async () => {
+    await using cluster = await ApiCluster.start();
+    const post = (path: string, json: unknown, as = "shop") =>
+      cluster.json(`POST /v1/queues/shop%2F${path}`, { as, json });
+    const child = await post("a/messages", { json: 1, outcome: { key: "shop/child", ttl_ms: 1 } });
+    await post("b/messages", { json: 1, outcome: { key: "bank/child", ttl_ms: 1 } }, "admin");
+    const after = { keys: ["shop/child"], timeout_ms: 60_000 };
+    const refused = [
+      [{ after: { ...after, keys: ["bank/child"] } }, "forbidden", "permission denied"],
+      [{ after: { ...after, keys: ["shop/typo"] } }, "rejected", '"shop/typo" does not'],
+      [{ after: { keys: after.keys } }, "badRequest", "after.timeout_ms"],
+      [{ after: { timeout_ms: 1 } }, "badRequest", "after.keys"],
+      [{ after, delay_ms: 1 }, "badRequest", "mutually exclusive"],
+    ] as const;
+    for (const [fields, expected, text] of refused) {
+      const { code, error } = await post("b/messages", { json: 1, ...fields });
+      assertEquals([code, error.includes(text)], [expected, true], error);
+    }
+    const { id } = await post("b/messages", { json: 1, after });
+    const lookUp = () => cluster.json(`GET /v1/queues/shop%2Fb/messages/${id}`, { as: "shop" });
+    assertObjectMatch(await lookUp(), {
+      state: "delayed",
+      waits_for: { reason: "outcomes", keys: after.keys },
+    });
+    assertEquals((await cluster.json("GET /v1/queues", { as: "admin" })).queues.length, 2);
+    assertEquals((await post("a/cancel", { id: child.id, state: "failed" })).code, "notFound");
+    await post("a/cancel", { id: child.id, state: "ready" });
+    assertEquals((await lookUp()).state, "ready");
   },
 );

@@ -467,3 +467,82 @@ virtualTest(
     await client.close();
   },
 );
+
+virtualTest(
+  "getOutcomes returns each key's outcome in order, and throws instead of leaving one out",
+  async (client) => {
+    const [first, second] = [await enqueue(client, "b"), await enqueue(client, "a")];
+    await client.queue().cancel(second.id);
+    const outcomes = await client.getOutcomes(["b", "a", "b"]);
+    assertEquals(outcomes.map(({ id, state }) => [id, state]), [
+      [first.id, "pending"],
+      [second.id, "cancelled"],
+      [first.id, "pending"],
+    ]);
+    assertEquals(await client.getOutcomes([]), []);
+    await client.put("text", "1");
+    for (const [key, reason] of [["missing", "keyNotFound"], ["text", "notOutcome"]] as const) {
+      assertEquals(
+        (await assertRejects(() => client.getOutcomes(["a", key]), RejectedError, `"${key}"`)).reason,
+        reason,
+      );
+    }
+  },
+);
+
+virtualTest(
+  "a job with after runs on an idle worker once its children have ended",
+  async (root, _, store) => {
+    const client = root.database("shop");
+    const keys = [["runs", 0], ["runs", 1]];
+    const transaction = client.atomic();
+    keys.forEach((key, at) => transaction.enqueue("jobs", at, { outcome: { key, ttlMs: 60_000 } }));
+    const outcome = { key: ["runs", "all"], ttlMs: 60_000 };
+    void client.queue("jobs").listen(async (message) => {
+      if (message === "parent") return (await client.getOutcomes(keys)).map(({ state }) => state);
+      await store.pass(100);
+      if (message === 1) throw new NonRetryableError("no");
+    }, { onError() {} });
+    await transaction.enqueue("jobs", "parent", { after: { keys, timeoutMs: 86_400_000 }, outcome }).commit();
+    assertEquals(getResult(await client.waitForOutcome(outcome.key, { timeoutMs: 200 })), [
+      "completed",
+      "failed",
+    ]);
+    await root.close();
+  },
+);
+
+virtualTest("after needs keys and a timeout, and excludes what would contradict it", async (client, host) => {
+  await enqueue(client, "key");
+  const after = { keys: ["key"], timeoutMs: 1_000 };
+  const cases: [unknown, string][] = [
+    [{ after: null }, "after"],
+    [{ after: { keys: "key", timeoutMs: 1 } }, "after.keys must be an array"],
+    [{ after: { ...after, keys: Array(1_001).fill("key") } }, "at most 1000 items, got 1001"],
+    [{ after: { ...after, keys: ["k".repeat(513)] } }, "512 bytes, got 513"],
+    ...[undefined, 0, NaN, Infinity].map((
+      timeoutMs,
+    ): [unknown, string] => [{ after: { keys: [], timeoutMs } }, "after.timeoutMs"]),
+    [{ after, delayMs: 0 }, "after and delayMs"],
+    [{ after, deduplication: { id: "d", until: "started", replace: true } }, "omit replace"],
+    [{ after, outcome: { key: "key", ttlMs: 1 } }, 'own outcome key "key"'],
+  ];
+  for (const [options, text] of cases) {
+    await assertRejects(() => client.queue().enqueue(1, options as never), RequestError, text);
+  }
+  const transaction = client.atomic();
+  for (const _ of range(11)) {
+    transaction.enqueue("jobs", 1, { after: { ...after, keys: Array(1_000).fill("key") } });
+  }
+  await assertRejects(() => transaction.commit(), RequestError, "10000 keys together, got 11000");
+  const kv = new Kv(new RpcCalls(host.rpc, host), "default");
+  await assertRejects(() => kv.enqueue(1, { after } as never), TypeError, "after");
+});
+
+virtualTest("cancel with a state leaves a job in another state alone", async (client) => {
+  const { id } = await enqueue(client, "key");
+  await assertRejects(() => client.queue().cancel(id, { state: undefined }), RequestError, "state must be");
+  assertEquals(await client.queue().cancel(id, { state: "failed" }), false);
+  assertObjectMatch((await client.queue().get(id))!, { outcomeKey: "key", lapses: 0 });
+  assertEquals(await client.queue().cancel(id, { state: "ready" }), true);
+});

@@ -22,11 +22,11 @@ virtualTest("a result has the type of its JSON form", async (client) => {
   void reports.listen((url) => ({ url, at: new Date(0), parts: [{ at: new Date(0) }] }));
   const enqueued = await reports.enqueue("may.pdf", { outcome });
   const result = getResult(await client.waitForOutcome(enqueued))!;
-  // @ts-expect-error -- a Date has become a string
+  // @ts-expect-error: a Date has become a string
   result.at satisfies Date;
   assertEquals([result.at satisfies string], [result.parts[0].at satisfies string | null]);
   const value = (await client.get<OutcomeValue<DatedReport>>(enqueued.outcomeKey))!.json();
-  // @ts-expect-error -- it can be pending
+  // @ts-expect-error: it can be pending
   value satisfies JobOutcome<DatedReport>;
   assertEquals(value.state === "completed" && value.result?.url, "may.pdf");
   await client.close();
@@ -36,15 +36,15 @@ export function checkHandlers(client: Client, reports: Queue<string, Report>): v
   void reports.listen((url) => Promise.resolve({ url }));
   void reports.listen(async (url, job) => void await client.atomic().complete(job, { url }).commit());
   void reports.listen((_, job: Job) => void client.atomic().complete(job, "any result"));
-  // @ts-expect-error -- not a Report
+  // @ts-expect-error: not a Report
   void reports.listen((url) => url);
-  // @ts-expect-error -- not a Report
+  // @ts-expect-error: not a Report
   void reports.listen((url) => Promise.resolve({ link: url }));
-  // @ts-expect-error -- not a Report
+  // @ts-expect-error: not a Report
   void reports.listen((url, job) => void client.atomic().complete(job, url));
-  // @ts-expect-error -- an outcome has a prefix or a key
+  // @ts-expect-error: an outcome has a prefix or a key
   void reports.enqueue("may", { outcome: { ...outcome, key: "may" } });
-  // @ts-expect-error -- not a string
+  // @ts-expect-error: not a string
   client.atomic().enqueue(reports, 5);
   reports satisfies Queue<string>;
 }
@@ -53,7 +53,7 @@ export async function checkOneTypeArgument(client: Client): Promise<void> {
   void client.queue<string>("any").listen((text, job) => client.atomic().complete(job, text.length).commit());
   getResult(await client.waitForOutcome<Report>("key")) satisfies Report | undefined;
   getResult(await client.waitForOutcome<Tree>("key")) satisfies Tree | undefined;
-  // @ts-expect-error -- the queue has no type of results
+  // @ts-expect-error: the queue has no type of results
   getResult(await client.waitForOutcome(await client.queue("any").enqueue(1, { outcome }))) satisfies
     | number
     | undefined;
@@ -61,7 +61,7 @@ export async function checkOneTypeArgument(client: Client): Promise<void> {
 
 export function checkEntries<T>(typed: Entry<Report>, untyped: Entry, generic: Entry<T>, client: Client): T {
   client.atomic().set("copy", { ...typed.json(), isCopy: true });
-  // @ts-expect-error -- it is a Report
+  // @ts-expect-error: it is a Report
   const _wrong: { total: number } = typed.json();
   const _expected: { total: number } = untyped.json();
   typed.json<{ total: number }>().total satisfies number;

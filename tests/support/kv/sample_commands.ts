@@ -88,6 +88,16 @@ export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
     atomic([mutation("enqueue", "k1", queueMessage({}, { outcome: { key: bytes("k2"), ttlMs: 1 } }))]),
   ],
   [
+    "atomic enqueue with an outcome prefix",
+    atomic([
+      mutation("enqueue", "k1", queueMessage({}, { outcome: { key: bytes("k"), ttlMs: 1, isPrefix: true } })),
+    ]),
+  ],
+  [
+    "atomic enqueue after an outcome",
+    atomic([mutation("enqueue", "k1", queueMessage({}, {}, undefined, [bytes("k2")]), { ttlMs: 1 })]),
+  ],
+  [
     "atomic with a claim",
     encodeStoreCommand("atomic", {
       database: "",

@@ -76,6 +76,7 @@ export function queueMessage(
   rest: Partial<QueueMessage> = {},
   controls?: Partial<MessageControls>,
   replacement?: Replacement,
+  after?: readonly Uint8Array[],
 ): Uint8Array {
   const defaults = {
     group: NO_BYTES,
@@ -95,6 +96,7 @@ export function queueMessage(
     },
     controls && { ...defaults, ...controls },
     replacement,
+    after,
   );
 }
 

@@ -16,15 +16,15 @@ import {
   type MessageId,
   type QueueMessage,
   type Replacement,
-} from "../../../packraft/mod.ts";
-import { isSameId, type MessageLocation, type QueueKeys, resolveOutcomeKey } from "../../encodings/mod.ts";
-import { encodeKeyRejection, encodeResult } from "../results.ts";
-import { findCompletions } from "./claims.ts";
-import type { Enqueue } from "./enqueue_forms.ts";
-import { findStoredQueue } from "./reads.ts";
-import type { State } from "./space.ts";
-import type { StoredQueue } from "./stored_queue.ts";
-import type { QueueTransitions } from "./transitions.ts";
+} from "../../../../packraft/mod.ts";
+import { isSameId, type MessageLocation, type QueueKeys, resolveOutcomeKey } from "../../../encodings/mod.ts";
+import { encodeKeyRejection, encodeResult } from "../../results.ts";
+import { findCompletions } from "../claims.ts";
+import type { Enqueue } from "./forms.ts";
+import { findStoredQueue } from "../reads.ts";
+import type { State } from "../space.ts";
+import type { StoredQueue } from "../stored_queue.ts";
+import type { QueueTransitions } from "../transitions.ts";
 
 /** The message that an enqueue meets, which is in the queue or earlier in the transaction. */
 interface Original {

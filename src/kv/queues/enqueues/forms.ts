@@ -19,8 +19,8 @@ import {
   QUEUE_MESSAGE,
   type QueueMessage,
   type Replacement,
-} from "../../../packraft/mod.ts";
-import { isSubqueued } from "./subqueues.ts";
+} from "../../../../packraft/mod.ts";
+import { isSubqueued } from "../subqueues.ts";
 
 /** A decoded `enqueue` mutation. */
 export interface Enqueue {

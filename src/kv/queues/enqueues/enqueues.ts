@@ -1,5 +1,5 @@
 /**
- * The enqueues of a transaction. They are planned first (`enqueue_plan.ts`) and measured, and are executed
+ * The enqueues of a transaction. They are planned first (`queue_plan.ts`) and measured, and are executed
  * only if the whole transaction fits.
  *
  * @module
@@ -14,28 +14,34 @@ import {
   type MessageControls,
   type Mutation,
   QUEUE_DATABASE,
-} from "../../../packraft/mod.ts";
-import { encodeSubqueueName, formatMessageId, QueueKeys, type Sliced } from "../../encodings/mod.ts";
-import type { Database } from "../engine/databases.ts";
-import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, encodeTenantFullResult } from "../quota.ts";
-import { encodeKeyRejection } from "../results.ts";
-import { findStoredQueue } from "./reads.ts";
-import { sumCounts } from "./records.ts";
-import { measureSpace, type State } from "./space.ts";
+} from "../../../../packraft/mod.ts";
+import { encodeSubqueueName, formatMessageId, QueueKeys, type Sliced } from "../../../encodings/mod.ts";
+import type { Database } from "../../engine/databases.ts";
+import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, encodeTenantFullResult } from "../../quota.ts";
+import { encodeKeyRejection } from "../../results.ts";
+import { findStoredQueue } from "../reads.ts";
+import { sumCounts } from "../records.ts";
+import { measureSpace, type State } from "../space.ts";
 import {
   measureWaiterHeadroom,
   MESSAGE_HEADROOM_BYTES,
   METADATA_BYTES,
   OUTCOME_HEADROOM_BYTES,
-} from "./usage.ts";
-import { isSubqueued } from "./subqueues.ts";
-import type { Tenant } from "./tenants.ts";
-import { QueueTransitions, UNDELIVERED } from "./transitions.ts";
-import { findCompletions } from "./claims.ts";
-import { decodeEnqueue, type Enqueue } from "./enqueue_forms.ts";
-import { QueuePlan } from "./enqueue_plan.ts";
-import { createOutcome, measureOutcome, type NewOutcome, readOutcomeHead, writeOutcome } from "./outcomes.ts";
-import { startWaiting } from "./waits.ts";
+} from "../usage.ts";
+import { isSubqueued } from "../subqueues.ts";
+import type { Tenant } from "../tenants.ts";
+import { QueueTransitions, UNDELIVERED } from "../transitions.ts";
+import { findCompletions } from "../claims.ts";
+import { decodeEnqueue, type Enqueue } from "./forms.ts";
+import { QueuePlan } from "./queue_plan.ts";
+import {
+  createOutcome,
+  measureOutcome,
+  type NewOutcome,
+  readOutcomeHead,
+  writeOutcome,
+} from "../outcomes.ts";
+import { startWaiting } from "../waits.ts";
 
 export interface EnqueuePlan {
   /** The queues that the transaction writes to, in the order of their names. */
