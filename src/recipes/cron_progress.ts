@@ -1,237 +1,191 @@
 /**
  * The keys that record which runs of a schedule have been handled, that is, enqueued or reported as missed.
- * All times are ISO 8601 strings in UTC, so they compare as text.
  *
  * ```
  * cron/NAME/since/ZONE PATTERN   when that pattern was first deployed
- * cron/NAME/patterns             the progress of each pattern, and which ones run side by side: `State`
+ * cron/NAME/patterns             the progress of each pattern, and the deployments: `State`
  * cron/NAME/last                 the progress of the pattern that wrote last
  * ```
  *
  * Every process, of any release, writes with a compare-and-swap of `last`, so no two enqueue the same run.
  *
+ * A deployment is the patterns that a client runs side by side. A start adds its deployment, and a run
+ * removes the older ones. A pattern that is left in none has been replaced, and does not catch up.
+ *
  * @module
  */
-import { Cron } from "croner";
 import type { AtomicOperation, Client, EnqueueOptions, Entry } from "../client/public.ts";
-
-export interface Pattern {
-  readonly timeZone: string;
-  readonly pattern: string;
-}
+import { addMs, findNextRun, findRuns, latest, type Pattern, type Runs, toId } from "./cron_pattern.ts";
 
 /** Where a schedule's jobs go. */
 export interface Destination extends Pick<EnqueueOptions, "tenant" | "group"> {
   readonly queue: string;
 }
 
-/** The first and the last of some consecutive runs that were not enqueued. */
-export type Missed = readonly [first: string, last: string];
-
-/** A run to enqueue. */
-export interface Run {
-  readonly dueAt: string;
-  readonly queue: string;
-  readonly options: EnqueueOptions;
+/** A call of `runCron()`. */
+export interface Call extends Pattern, Destination {
+  readonly name: string;
+  readonly startedAt: string;
+  readonly signal: AbortSignal;
 }
 
 interface PatternProgress extends Pattern {
   /** The runs after `since` and up to `upTo` have been handled. */
   readonly since: string;
   readonly upTo: string;
-  /** The latest of those that were missed. */
-  readonly missed?: Missed | undefined;
+  /** The latest of those that were missed. Another pattern with the same times may still enqueue them. */
+  readonly missed?: Runs | undefined;
   /** The latest that was enqueued, and where it went. Releases before 0.4.0 do not update it. */
   readonly enqueued?: Destination & { readonly dueAt: string } | undefined;
-  /**
-   * When the pattern last came back after it was replaced. It has reported the runs until then as missed.
-   * `upTo` stays behind, because a process that was up when one fell due may still be trying to enqueue it.
-   */
+  /** When it last came back from being replaced. An earlier run needs a process that was up for that run. */
   readonly returnedAt?: string | undefined;
 }
 
-/** The patterns that a client ran side by side at the latest run that fell due while it was up. */
 interface Deployment {
-  readonly dueAt: string;
-  readonly patternIds: readonly string[];
+  readonly patternIds: string[];
+  /** The latest time at which it is known to have been up. */
+  readonly seenAt: string;
 }
 
 interface State {
   /** The value that was written to `last` with this state. Any other value was stored by 0.1.0. */
   readonly last: string;
   readonly patterns: readonly PatternProgress[];
-  /** Null until there has been such a run. */
-  readonly deployment: Deployment | null;
-}
-
-/** What 0.2.0 and 0.3.0 store. `floor` is the latest time that 0.1.0 handled, for an unknown pattern. */
-type OldState = Omit<State, "deployment"> & { readonly floor: string };
-
-export function parsePattern({ timeZone, pattern }: Pattern): Cron {
-  // With this rule, each time in a list such as "0 2,14 * * *" runs once when the clocks change.
-  return new Cron(pattern, { timezone: timeZone, fixedTimeRule: "no-wildcard" });
+  /** `all` has the deployments. 0.4.0 knows only one, with the patterns `patternIds`. */
+  readonly deployment?: { readonly all?: Deployment[]; readonly patternIds: string[] } | null;
+  /** The latest time that 0.1.0 handled, for an unknown pattern. Only 0.2.0 and 0.3.0 store it. */
+  readonly floor?: string;
 }
 
 export function toSinceKey(schedule: Pattern & { readonly name: string }): string {
   return `cron/${schedule.name}/since/${toId(schedule)}`;
 }
 
-/** One pattern's progress as it was read. Its transactions fail if another process has written since. */
+/** One call's progress as it was read. Its transactions fail if another process has written since. */
 export class CronProgress {
-  /** The time after which this process looks for its next run. */
-  readonly upTo: string;
-  readonly #client: Client;
-  readonly #name: string;
-  readonly #last: Entry | undefined;
-  readonly #own: PatternProgress;
-  readonly #others: readonly PatternProgress[];
-  readonly #deployment: Deployment | null;
-
-  /** Reads the progress. A pattern that has never been deployed starts at `startedAt`. */
-  static async load(
-    client: Client,
-    schedule: Pattern & { readonly name: string },
-    startedAt: string,
-    signal: AbortSignal,
-  ): Promise<CronProgress> {
-    const { name, timeZone, pattern } = schedule;
-    const sinceKey = toSinceKey(schedule);
-    for (;;) {
-      const keys = [sinceKey, `cron/${name}/last`, `cron/${name}/patterns`];
-      const [since, last, stored] = await client.getMany(keys, { signal });
-      if (since !== undefined) {
-        const state = await upgradeState(client, name, last?.text ?? "", stored?.json(), signal);
-        const start = { timeZone, pattern, since: since.text, upTo: since.text };
-        return new CronProgress(client, name, start, startedAt, last, state);
-      }
-      await client.atomic().check(sinceKey, null).set(sinceKey, startedAt).commit({ signal });
-    }
+  static async load(client: Client, call: Call): Promise<CronProgress> {
+    const { name, timeZone, pattern, signal } = call;
+    const keys = [toSinceKey(call), `cron/${name}/last`, `cron/${name}/patterns`];
+    const [first, last, stored] = await client.getMany(keys, { signal });
+    const state = stored?.json<State>();
+    const floor = (state?.last === last?.text ? state?.floor : last?.text) ?? "";
+    const { patterns, deployments } = await upgradeState(client, call, state, floor);
+    const since = first?.text ?? call.startedAt;
+    const known = patterns.find((each) => toId(each) === toId(call));
+    const own = { ...known, timeZone, pattern, since, upTo: latest(since, known?.upTo, floor) };
+    const others = patterns.filter((each) => each !== known);
+    return new CronProgress(client, call, { first, last }, own, others, deployments);
   }
 
   private constructor(
-    client: Client,
-    name: string,
-    start: PatternProgress,
-    startedAt: string,
-    last: Entry | undefined,
-    { patterns, deployment }: State,
-  ) {
-    const own = patterns.find((each) => toId(each) === toId(start));
-    const { upTo, missed, enqueued, returnedAt = "" } = own ?? start;
-    this.#client = client;
-    this.#name = name;
-    this.#last = last;
-    this.#own = { ...start, upTo: latest(start.upTo, upTo), missed, enqueued, returnedAt };
-    this.#others = patterns.filter((other) => other !== own);
-    this.#deployment = deployment;
-    this.upTo = latest(this.#own.upTo, returnedAt < startedAt ? returnedAt : startedAt);
+    private readonly client: Client,
+    private readonly call: Call,
+    private readonly entries: Record<"first" | "last", Entry | undefined>,
+    readonly own: PatternProgress,
+    private readonly others: readonly PatternProgress[],
+    private readonly deployments: Deployment[],
+  ) {}
+
+  /** The time after which this call looks for its next run. It does not catch up from before a return. */
+  get upTo(): string {
+    const { own: { upTo, returnedAt = "" }, call: { startedAt } } = this;
+    return latest(upTo, returnedAt < startedAt ? returnedAt : startedAt);
   }
 
-  /** This pattern's latest run that was enqueued, and where it went. */
-  get enqueued(): PatternProgress["enqueued"] {
-    return this.#own.enqueued;
+  /** Whether a pattern is in a deployment. If not, it is new or has been replaced. */
+  isDeployed(pattern: Pattern): boolean {
+    return this.deployments.some(({ patternIds }) => patternIds.includes(toId(pattern)));
   }
 
-  /** Whether the latest deployment ran without this pattern. */
-  isReplaced(pattern: Pattern): boolean {
-    return this.#deployment?.patternIds.includes(toId(pattern)) === false;
+  /** Returns the transaction that adds the call's deployment. A replaced pattern gives up its past runs. */
+  start(patternIds: string[]): AtomicOperation {
+    const { own, call: { startedAt } } = this;
+    const returnedAt = this.isDeployed(own) ? own.returnedAt : latest(own.returnedAt, startedAt);
+    const deployments = addDeployment(this.deployments, { patternIds, seenAt: startedAt });
+    return this.#write({ ...own, returnedAt }, deployments);
   }
 
-  /** Returns the transaction with which a replaced pattern gives up its runs until `returnedAt`. */
-  skip(returnedAt: string): AtomicOperation {
-    return this.#write({ ...this.#own, returnedAt }, this.#deployment);
+  /** Returns the transaction that records the runs up to `upTo` as missed. */
+  miss(upTo: string): AtomicOperation {
+    return this.#write({ ...this.own, upTo, missed: this.#findMissed(upTo) }, this.deployments);
   }
 
-  /**
-   * Returns the transaction that records the `missed` runs, if any, and enqueues the `run`, if any.
-   *
-   * @param running the client's patterns under this name, if the last of those runs fell due while it was up
-   */
-  advance(missed: Missed | undefined, run: Run | undefined, running?: readonly Pattern[]): AtomicOperation {
-    const upTo = latest(this.upTo, missed?.[1], run?.dueAt);
-    // The runs that `skip()` gave up count as missed, or another pattern would take them to be enqueued.
-    const firstSkipped = findNextRun(this.#own, this.#own.upTo);
-    if (firstSkipped !== undefined && firstSkipped <= this.upTo) {
-      missed = [firstSkipped, missed?.[1] ?? this.upTo];
-    }
-    const own = { ...this.#own, upTo, missed: missed ?? this.#own.missed };
-    const deployment = running ? recordDeployment(this.#deployment, upTo, running) : this.#deployment;
-    if (run === undefined) return this.#write(own, deployment);
-    const { dueAt, queue, options } = run;
+  /** Returns the transaction that enqueues a run of the deployment `patternIds`, and misses those before. */
+  enqueue(dueAt: string, options: EnqueueOptions, patternIds: string[]): AtomicOperation {
+    const { queue, tenant, group } = this.call;
+    const deployments = recordRun(this.deployments, this.call, dueAt, patternIds);
+    const own = { ...this.own, upTo: dueAt, missed: this.#findMissed(addMs(dueAt, -1)) };
     // A time that matches two patterns runs once.
-    const first = this.#others.find((other) => hasEnqueued(other, dueAt));
-    if (first !== undefined) {
-      const enqueued = first.enqueued && first.enqueued.dueAt >= dueAt
-        ? { ...first.enqueued, dueAt }
+    const twin = this.others.find((other) => hasEnqueued(other, dueAt));
+    if (twin !== undefined) {
+      const enqueued = twin.enqueued && twin.enqueued.dueAt >= dueAt
+        ? { ...twin.enqueued, dueAt }
         : undefined;
-      return this.#write({ ...own, enqueued }, deployment);
+      return this.#write({ ...own, enqueued }, deployments);
     }
-    const enqueued = { dueAt, queue, tenant: options.tenant, group: options.group };
-    return this.#write({ ...own, enqueued }, deployment).enqueue(queue, { dueAt }, options);
+    return this.#write({ ...own, enqueued: { dueAt, queue, tenant, group } }, deployments)
+      .enqueue(queue, { dueAt }, options);
   }
 
-  #write(own: PatternProgress, deployment: Deployment | null): AtomicOperation {
-    const lastKey = `cron/${this.#name}/last`;
-    const state: State = { last: own.upTo, patterns: [...this.#others, own], deployment };
-    return this.#client.atomic().check(lastKey, this.#last?.version ?? null)
-      .set(lastKey, state.last).set(`cron/${this.#name}/patterns`, state);
+  /** Returns the new value of `missed`, once the runs that are still unhandled up to `upTo` are given up. */
+  #findMissed(upTo: string): Runs | undefined {
+    return findRuns(this.own, this.own.upTo, upTo) ?? this.own.missed;
+  }
+
+  #write(own: PatternProgress, all: Deployment[]): AtomicOperation {
+    const { call, others, entries: { first, last } } = this;
+    const deployment = { all, patternIds: [...new Set(all.flatMap(({ patternIds }) => patternIds))] };
+    const state: State = { last: own.upTo, patterns: [...others, own], deployment };
+    const transaction = this.client.atomic().check(`cron/${call.name}/last`, last?.version ?? null)
+      .set(`cron/${call.name}/last`, state.last).set(`cron/${call.name}/patterns`, state);
+    return first ? transaction : transaction.check(toSinceKey(call), null).set(toSinceKey(call), own.since);
   }
 }
 
-/** Due times decide which deployment is the latest, since an outage can deliver the writes in any order. */
-function recordDeployment(known: Deployment | null, dueAt: string, running: readonly Pattern[]): Deployment {
-  if (known !== null && known.dueAt > dueAt) return known;
-  const simultaneous = known?.dueAt === dueAt ? known.patternIds : [];
-  return { dueAt, patternIds: [...new Set([...simultaneous, ...running.map(toId)])] };
+/** Returns the deployments after the call's run at `dueAt`, while its client runs `patternIds`. */
+function recordRun(all: Deployment[], call: Call, dueAt: string, patternIds: string[]): Deployment[] {
+  // An outage can deliver the writes in any order, so a run replaces only what is older than itself.
+  const newer = all.filter(({ seenAt }) => seenAt >= dueAt);
+  if (dueAt <= call.startedAt) {
+    // The call is catching up, so the patterns that were deployed with it may be just about to start.
+    const kept = all.filter((each) => newer.includes(each) || each.patternIds.includes(toId(call)));
+    return addDeployment(kept, { patternIds, seenAt: call.startedAt });
+  }
+  // Clients that were up for the same run are one deployment.
+  const shared = newer.flatMap((each) => each.seenAt === dueAt ? each.patternIds : []);
+  return addDeployment(newer, { patternIds: [...new Set([...patternIds, ...shared])], seenAt: dueAt });
 }
 
-/** Returns the stored state in today's form. A process of an earlier release may have written it last. */
-async function upgradeState(
-  client: Client,
-  name: string,
-  last: string,
-  stored: State | OldState | undefined,
-  signal: AbortSignal,
-): Promise<State> {
-  let floor = last;
-  if (stored?.last === last) {
-    if ("deployment" in stored) return stored;
-    floor = stored.floor;
-  }
-  const patterns = new Map(stored?.patterns.map((each) => [toId(each), each]));
-  const latestRuns = stored?.patterns.map(({ upTo, missed }) => upTo === missed?.[1] ? "" : upTo);
-  const dueAt = latest("", ...latestRuns ?? []);
-  if (floor !== "") {
-    // It counts for every pattern that has been deployed, including those without any progress.
-    const prefix = `cron/${name}/since/`;
-    for await (const entry of client.list({ prefix }, { signal })) {
-      const id = (client.databaseName ? entry.keyTuple.join("/") : entry.keyText).slice(prefix.length);
-      const since = entry.text;
-      const [timeZone = "", ...fields] = id.split(" ");
-      const progress = patterns.get(id) ?? { timeZone, pattern: fields.join(" "), since, upTo: since };
-      patterns.set(id, { ...progress, upTo: latest(progress.upTo, floor) });
-    }
-  }
-  // Those releases record no deployment. It had the patterns that were not behind at their latest run.
-  const running = [...patterns.values()].filter((each) => (findNextRun(each, each.upTo) ?? dueAt) >= dueAt);
-  const deployment = dueAt === "" ? null : { dueAt, patternIds: running.map(toId) };
-  return { last, patterns: [...patterns.values()], deployment };
+/** Adds a deployment, in place of those that have no other patterns. */
+function addDeployment(deployments: Deployment[], added: Deployment): Deployment[] {
+  const hasOthers = ({ patternIds }: Deployment) => patternIds.some((id) => !added.patternIds.includes(id));
+  return [...deployments.filter(hasOthers), added];
 }
 
 function hasEnqueued(progress: PatternProgress, dueAt: string): boolean {
   const { since, upTo, missed } = progress;
   if (dueAt <= since || dueAt > upTo || (missed && missed[0] <= dueAt && dueAt <= missed[1])) return false;
-  return findNextRun(progress, Date.parse(dueAt) - 1) === dueAt;
+  return findNextRun(progress, addMs(dueAt, -1)) === dueAt;
 }
 
-function findNextRun(pattern: Pattern, after: string | number): string | undefined {
-  return parsePattern(pattern).nextRun(new Date(after))?.toISOString();
-}
-
-function toId({ timeZone, pattern }: Pattern): string {
-  return `${timeZone} ${pattern}`;
-}
-
-function latest(first: string, ...others: (string | undefined)[]): string {
-  return others.reduce<string>((max, time = "") => time > max ? time : max, first);
+/** Returns the stored state in today's form. A process of an earlier release may have written it last. */
+async function upgradeState(client: Client, { name, signal }: Call, state: State | undefined, floor: string) {
+  if (state?.deployment && floor === "") {
+    const { all, patternIds } = state.deployment;
+    return { patterns: state.patterns, deployments: all ?? [{ patternIds, seenAt: state.last }] };
+  }
+  // A pattern that has not run yet has only its `since` key.
+  const byId = new Map(state?.patterns.map((each) => [toId(each), each]));
+  const prefix = `cron/${name}/since/`;
+  for await (const entry of client.list({ prefix }, { signal })) {
+    const id = (client.databaseName ? entry.keyTuple.join("/") : entry.keyText).slice(prefix.length);
+    const [timeZone = "", ...fields] = id.split(" ");
+    const progress = byId.get(id) ?? { timeZone, pattern: fields.join(" "), since: entry.text, upTo: "" };
+    byId.set(id, { ...progress, upTo: latest(progress.since, progress.upTo, floor) });
+  }
+  // No deployment is recorded. It had the patterns that were not behind at the latest run.
+  const patterns = [...byId.values()];
+  const seenAt = latest(...patterns.map((each) => hasEnqueued(each, each.upTo) ? each.upTo : ""));
+  const patternIds = patterns.filter((each) => (findNextRun(each, each.upTo) ?? seenAt) >= seenAt).map(toId);
+  return { patterns, deployments: [{ patternIds, seenAt }] };
 }

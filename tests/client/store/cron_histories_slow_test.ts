@@ -21,6 +21,8 @@ interface Step {
   readonly overlaps: boolean;
   readonly isClusterDown: boolean;
   readonly seconds: number;
+  /** Whether the new process starts its patterns a second apart. */
+  readonly isStaggered?: boolean;
 }
 
 /** A process, which is up for the runs after `from` and up to `to`. */
@@ -57,16 +59,17 @@ async function play(steps: readonly Step[], graceMs: number | undefined) {
   };
   let now = 0;
   await pass(500);
-  for (const { deploy, overlaps, isClusterDown, seconds } of steps) {
+  for (const { deploy, overlaps, isClusterDown, seconds, isStaggered } of steps) {
     store.isDown = isClusterDown;
     for (const { host } of up.splice(0, up.length - Number(overlaps))) void host.client.close();
     if (deploy.length > 0) {
       const host = new VirtualHost(store);
       const life = { patterns: deploy, from: now, to: now };
       const clock = { now: host.now, sleep: (ms: number, signal?: AbortSignal) => pause(host, ms, signal) };
-      for (const index of deploy) {
+      for (const [at, index] of deploy.entries()) {
         const pattern = `${PATTERNS[index]?.map((second) => `${second}-59/10`)} * * * * *`;
-        void runSchedule(host.client, { name: "job", pattern, timeZone: "UTC", graceMs, onError }, clock);
+        const schedule = { name: "job", pattern, timeZone: "UTC", graceMs, onError };
+        void pause(host, isStaggered ? at * 1_000 : 0).then(() => runSchedule(host.client, schedule, clock));
       }
       lives.push(life);
       up.push({ life, host });
@@ -84,12 +87,13 @@ async function play(steps: readonly Step[], graceMs: number | undefined) {
 }
 
 /**
- * The guide's rules, for a cluster that stays up. Of two replicas, either may record a run, so it returns the
- * runs that must be enqueued, and those that may be.
+ * The guide's rules, for a cluster that stays up. Of two replicas, either may enqueue a run, and a late run spares
+ * patterns that were deployed with it earlier. So it returns the runs that must be enqueued, and those that may be.
  */
 function predict(lives: readonly Life[], graceMs: number | undefined) {
   const must = new Set<number>();
   const may = new Set<number>();
+  const lateRuns: { time: number; pattern: number; life: Life; isCertain: boolean }[] = [];
   const listOwnTimes = ({ patterns, from, to }: Life) =>
     patterns.flatMap((each) => listTimes(each, from, to));
   for (const [at, life] of lives.entries()) {
@@ -99,11 +103,24 @@ function predict(lives: readonly Life[], graceMs: number | undefined) {
     const recorders = earlier.filter((other) => listOwnTimes(other).includes(recordedAt));
     for (const pattern of life.patterns) {
       const runsIt = (other: Life) => other.patterns.includes(pattern);
-      if (!earlier.some(runsIt)) continue;
-      const overdue = listTimes(pattern, Math.max(...earlier.filter(runsIt).map(({ to }) => to)), life.from);
+      const previous = earlier.findLast(runsIt);
+      if (previous === undefined) continue;
+      const downFrom = Math.max(...earlier.filter(runsIt).map(({ to }) => to));
+      const rivals = recordedAt > previous.from ? recorders : [];
+      const lateRivals = lateRuns.filter((run) =>
+        run.time > previous.from && !runsIt(run.life) && !previous.patterns.includes(run.pattern)
+      );
+      const isSurelyReplaced = (rivals.length > 0 && !rivals.some(runsIt)) ||
+        lateRivals.some((run) =>
+          run.isCertain && run.time > downFrom &&
+          !earlier.some((other) => runsIt(other) && other.patterns.includes(run.pattern))
+        );
+      if (isSurelyReplaced) continue;
+      const isCertain = rivals.every(runsIt) && lateRivals.length === 0;
+      const overdue = listTimes(pattern, downFrom, life.from);
       for (const time of graceMs === undefined ? overdue.slice(-1) : overdue) {
-        if (recorders.every(runsIt)) must.add(time);
-        else if (recorders.some(runsIt)) may.add(time);
+        (isCertain ? must : may).add(time);
+        lateRuns.push({ time, pattern, life, isCertain });
       }
     }
   }
@@ -147,4 +164,62 @@ slowTest("outages of the cluster repeat no run, and cost none of a process that 
     }),
     { numRuns: 30 },
   );
+});
+
+/** The patterns of each day, in the order in which they start. They share no time. */
+const DAYS = fc.array(
+  fc.tuple(
+    fc.shuffledSubarray([0, 1, 2], { minLength: 1, maxLength: 2 }),
+    fc.array(fc.boolean(), {
+      minLength: 1,
+      maxLength: 3,
+    }),
+  ),
+  { minLength: 2, maxLength: 4 },
+).map((deploys) =>
+  deploys.flatMap(([patterns, flips]) =>
+    flips.map((isFlipped) => isFlipped ? patterns.toReversed() : patterns)
+  )
+);
+
+/**
+ * Checks a service that is down whenever a run is due, except perhaps on its first day. A day has ten seconds.
+ * `expect` returns whether a pattern's run of last night is enqueued today, or undefined if either is fine.
+ */
+async function checkNights(
+  expect: (pattern: number, today: number[], earlier: number[][]) => boolean | undefined,
+) {
+  const step = { deploy: [], overlaps: false, isClusterDown: false, isStaggered: true, seconds: 7 };
+  const grace = fc.constantFrom(undefined, LONG_GRACE_MS);
+  await fc.assert(
+    fc.asyncProperty(DAYS, fc.boolean(), grace, async (days, startsEarly, graceMs) => {
+      const steps: Step[] = days.flatMap((deploy) => [step, { ...step, deploy, seconds: 3 }]);
+      if (startsEarly) steps[0] = { ...step, deploy: days[0]! };
+      const { runs } = await play(steps, graceMs);
+      for (const [day, today] of days.entries()) {
+        for (const pattern of today) {
+          const time = day * 10 + PATTERNS[pattern]![0];
+          const expected = expect(pattern, today, days.slice(0, day));
+          if (expected !== undefined) assertEquals(runs.includes(time), expected, `the run at ${time} s`);
+        }
+      }
+    }),
+    { numRuns: 25 },
+  );
+}
+
+slowTest("patterns that stay deployed catch up, though their service is never up for a run", async () => {
+  await checkNights((_, today, earlier) =>
+    today.every((pattern) => earlier.at(-1)?.includes(pattern)) ? true : undefined
+  );
+});
+
+slowTest("a rollback does not catch up after another pattern has run late", async () => {
+  await checkNights((pattern, _, earlier) => {
+    const isStranger = (other: number) =>
+      !earlier.some((day) => day.includes(other) && day.includes(pattern));
+    const [before = [], yesterday = []] = earlier.slice(-2);
+    const hasOtherRun = yesterday.every((other) => before.includes(other)) && yesterday.some(isStranger);
+    return hasOtherRun ? false : undefined;
+  });
 });

@@ -1,5 +1,5 @@
 /** The cron recipe in outages, on virtual time. `tests/end_to_end/packaging/recipes_test.ts` runs it on real nodes. */
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertObjectMatch, assertRejects } from "@std/assert";
 import { getEventListeners } from "node:events";
 import { Cron } from "croner";
 import { runCron, type Schedule } from "../../../src/recipes/cron.ts";
@@ -210,7 +210,7 @@ virtualTest("patterns under one name keep their runs, and share a common time", 
     return runs;
   };
   const patterns = ["10,30 * * * * *", "10 * * * * *", "5 * * * * *", "5,30 * * * * *"];
-  await deploy(...patterns);
+  await Promise.all(patterns.map((pattern) => deploy(pattern)));
   await store.pass(40_000);
   // The first pattern misses second 10, which the second one then enqueues.
   assertEquals(await deploy(...patterns), [30, 10, 5]);
@@ -362,13 +362,17 @@ virtualTest(
   },
 );
 
-/** Stores a schedule's keys as 0.2.0 and 0.3.0 do. Both patterns were deployed at time 0. */
-async function storeOldState(client: Client, last: number, state?: { floor: string; patterns: object[] }) {
+/** Stores a schedule's keys as earlier releases do. Both patterns were deployed at time 0. */
+async function storeOldState(
+  client: Client,
+  last: number,
+  state?: { floor?: string; patterns: object[]; deployment?: object | null },
+) {
   for (const pattern of [EARLY, LATE]) await client.put(`cron/report/since/UTC ${pattern}`, toTime(0));
   await client.put("cron/report/last", toTime(last));
   if (state === undefined) return;
   const patterns = state.patterns.map((each) => ({ timeZone: "UTC", since: toTime(0), ...each }));
-  await client.put("cron/report/patterns", { last: toTime(last), floor: state.floor, patterns });
+  await client.put("cron/report/patterns", { ...state, last: toTime(last), patterns });
 }
 
 for (const state of [undefined, { floor: toTime(80), patterns: [] }]) {
@@ -400,6 +404,47 @@ virtualTest("patterns that 0.3.0 ran side by side both catch up", async (client,
   await store.pass(85_000);
   await runUntil(host, 86, LATE);
   assertEquals(await runUntil(host, 87, EARLY), { runs: [80, 70], missed: [] });
+});
+
+virtualTest("a pattern that has not run on 0.3.0 yet catches up", async (client, host, store) => {
+  await storeOldState(client, 10, { floor: "", patterns: [{ pattern: EARLY, upTo: toTime(10) }] });
+  await store.pass(85_000);
+  await runUntil(host, 86, EARLY);
+  assertEquals((await runUntil(host, 87, LATE)).runs, [70, 80]);
+});
+
+virtualTest("a pattern that comes with the upgrade replaces 0.3.0's", async (client, host, store) => {
+  await storeOldState(client, 10, { floor: "", patterns: [{ pattern: EARLY, upTo: toTime(10) }] });
+  for (const seconds of [15, 75]) {
+    await store.pass(seconds * 1_000 - host.now());
+    await runUntil(host, seconds + 1, "12 * * * * *");
+  }
+  assertEquals(await runUntil(host, 77, EARLY), { runs: [72], missed: [[70, 70]] });
+});
+
+for (const [recorded, runs] of [[null, [80, 70]], [[EARLY, LATE], [80, 70]], [[LATE], [80]]] as const) {
+  virtualTest(`0.4.0's record decides what catches up: ${recorded}`, async (client, host, store) => {
+    const patternIds = recorded?.map((pattern) => `UTC ${pattern}`);
+    const patterns = [{ pattern: EARLY, upTo: toTime(10) }, { pattern: LATE, upTo: toTime(20) }];
+    await storeOldState(client, 20, { patterns, deployment: recorded && { dueAt: toTime(20), patternIds } });
+    await store.pass(85_000);
+    await runUntil(host, 86, LATE);
+    assertEquals((await runUntil(host, 87, EARLY)).runs, [...runs]);
+  });
+}
+
+virtualTest("the keys keep the form that a process of 0.4.0 reads", async (client, host) => {
+  await runUntil(host, 15, EARLY);
+  const [last, state] = await client.getMany(["cron/report/last", "cron/report/patterns"]);
+  assertObjectMatch(
+    { ...state?.json<object>(), key: last?.text },
+    {
+      key: toTime(10),
+      last: toTime(10),
+      patterns: [{ timeZone: "UTC", pattern: EARLY, since: toTime(0), upTo: toTime(10) }],
+      deployment: { patternIds: [`UTC ${EARLY}`] },
+    },
+  );
 });
 
 virtualTest("schedules with a name each fill one queue for their tenants", async (client, host, store) => {

@@ -155,7 +155,10 @@ testOnProcesses("a cron schedule catches up within its grace period, unless it i
   const countSkews = () => errors.filter((error) => error.includes("check the hosts' clocks")).length;
   await deploy(2 * HOUR_MS, async () => countSkews() === 1 && (await listRuns("known")).length >= 2);
   // A longer grace period repeats nothing.
-  await deploy(48 * HOUR_MS, async () => countSkews() === 2 && await client.count({ prefix: "cron/" }) === 8);
+  await deploy(
+    48 * HOUR_MS,
+    async () => countSkews() === 2 && await client.count({ prefix: "cron/" }) === 10,
+  );
   assertEquals(await Promise.all(["known", "new", "changed"].map(listRuns)), [
     [hoursAgo(1), hoursAgo(0)],
     [],
