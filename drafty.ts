@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { closeInspectorOnSignal, main, processIo } from "./src/cli/mod.ts";
+import { closeInspectorOnSignal, keepHangupIgnored, main, processIo } from "./src/cli/mod.ts";
 
+keepHangupIgnored();
 closeInspectorOnSignal();
 Deno.exit(await main(Deno.args, processIo()));

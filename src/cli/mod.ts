@@ -3,6 +3,7 @@
  *
  * @module
  */
+export { keepHangupIgnored } from "./hangup.ts";
 export { closeInspectorOnSignal } from "./inspector.ts";
 export { main } from "./main.ts";
 export { processIo } from "./terminal/io.ts";

@@ -25,3 +25,10 @@ Deno.test("etcdctl commands and options are rejected with their drafty equivalen
     golden(name, err);
   }
 });
+
+Deno.test("-w, which is flock's option for the wait, leads to --max-wait in lock and elect", async () => {
+  for (const line of ["lock -w 5 backup -- true", "elect backup -w 5 -- true", "lock -w 5 backup true"]) {
+    const { exitCode, err } = await run(...line.split(" "));
+    assertEquals([exitCode, err], [2, "drafty: unknown option -w; use --max-wait\n"], line);
+  }
+});

@@ -286,6 +286,29 @@ if (clusterFolder === undefined) {
       }
     });
 
+    await t.step("ignores SIGHUP under nohup, and so does its program", async () => {
+      const script = 'trap "exit 7" USR2; kill -s HUP $$; echo ready; while sleep 0.05; do :; done';
+      await using wrapper = startCommand(folder, ["nohup", ...lockCommand(["lock"], script)]);
+      await wrapper.printed("ready");
+      killAll([-wrapper.child.pid], "SIGHUP"); // as a terminal does
+      wrapper.child.kill("SIGUSR2");
+      assertEquals((await wrapper.child.status).code, 7);
+    });
+
+    await t.step("a command without signal handling of its own survives under nohup too", async () => {
+      const { program, args } = programCommand(["client", "watch", "unused", "--timeout", "60s"]);
+      await using watch = startReporting(folder, ["nohup", program, ...args.toSpliced(1, 0, "--allow-run")]);
+      await eventually("the watch to start", WAIT_TIMEOUT_MS, () => watch.lines.length > 0);
+      watch.child.kill("SIGHUP");
+      watch.child.kill("SIGTERM");
+      assertEquals((await watch.child.status).code, 143);
+    });
+
+    await stepUnless(t, programProblem("script"), "keeps the terminal if SIGHUP is ignored", async () => {
+      const lock = shellLine(lockCommand(["lock"], "kill -s HUP $$ $PPID; [ -t 0 ] && [ -t 1 ]"));
+      assert(await succeeds(shellLine(["script", "-qec", `trap '' HUP; exec ${lock}`, "/dev/null"]), folder));
+    });
+
     const hiddenProblem = suProblem ?? programProblem("setpriv");
     await stepUnless(
       t,

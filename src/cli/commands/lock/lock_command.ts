@@ -9,6 +9,7 @@ import { flag, option } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { printable } from "../../formats/render.ts";
+import { isHangupIgnored } from "../../hangup.ts";
 import { DATABASE } from "../../options.ts";
 import type { CommandLine } from "../../self.ts";
 import { duration, HOUR_MS } from "../../values.ts";
@@ -40,7 +41,7 @@ const OPTIONS = {
     "lease TTL: how long others wait if this host fails (default: 10s)",
     duration(1, HOUR_MS),
   ),
-  leaveRunning: flag("release the lock when the program exits, and leave its descendants running"),
+  leaveRunning: flag("release the lock when the program exits, and leave descendants such as pm2 running"),
   db: DATABASE,
 };
 
@@ -65,7 +66,6 @@ lost, the program and its descendants receive SIGTERM, then SIGKILL. If drafty d
 guard process kills them. Other signals are forwarded.
 
 The program can outlive the lock if drafty is stopped (SIGSTOP), or if the guard is killed too.
-To detach drafty from a terminal, use setsid rather than nohup.
 
 A paused program cannot notice that it has lost the lock. DRAFTY_FENCING_TOKEN therefore holds a fencing
 token, which increases with each holder. The protected resource should reject a token lower than one it
@@ -242,9 +242,14 @@ function startGuard(cleanup: AsyncDisposableStack): ProcessGuard {
 }
 
 function start({ program, args }: CommandLine, token: string, guard: ProcessGuard): Deno.ChildProcess {
+  // A child of Deno does not inherit an ignored SIGHUP. `nohup` would redirect a terminal, and a shell drops
+  // variables with names such as `log.level`.
+  const hasTerminal = [Deno.stdin, Deno.stdout, Deno.stderr].some((stream) => stream.isTerminal());
+  const nohup = hasTerminal ? [SHELL, "-c", `trap '' HUP; exec "$@"`, "drafty"] : ["nohup"];
+  const [executable = "", ...rest] = [...isHangupIgnored ? nohup : [], program, ...args];
   try {
-    return guard.marker.spawn(program, {
-      args: [...args],
+    return guard.marker.spawn(executable, {
+      args: rest,
       env: { DRAFTY_FENCING_TOKEN: token },
       stdin: "inherit",
       stdout: "inherit",

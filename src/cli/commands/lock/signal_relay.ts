@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isHangupIgnored } from "../../hangup.ts";
 
 type Signal = Deno.Signal;
 
@@ -57,6 +58,7 @@ export class SignalRelay implements Disposable {
   }
 
   #handleSignal(signal: Signal): void {
+    if (signal === "SIGHUP" && isHangupIgnored) return;
     if (this.#forward === undefined) {
       if (NOTIFICATIONS.includes(signal)) return;
       this.exitCode = EXIT_CODES[signal];
