@@ -19,6 +19,9 @@ export interface Job {
 const [servers = "", path = ""] = Deno.args;
 const log = Deno.openSync(path, { append: true });
 const client = await connect(servers, { timeoutMs: 60_000 });
+const countPending = async (keys: string[]) =>
+  (await client.getOutcomes(keys)).filter(({ state }) => state === "pending").length;
+void client.queue<string[]>("joins").listen(countPending, { claimTtlMs: 2_000, onError: () => {} });
 await client.queue<Job>("jobs").listen(async ({ id, isPoison, failures, hasEffect }, job) => {
   await sleep(id % 20);
   if (isPoison) throw new Error("poison message");

@@ -4,6 +4,7 @@
  * previous one of its group. Meanwhile, `tenant_jobs.ts` checks limits, timeouts and purges in another queue.
  *
  * Some jobs have an outcome, which is awaited through the faults. Some have an effect, which must happen once.
+ * For each batch, a further job waits for those outcomes, and must start when they have all ended.
  *
  * ```sh
  * deno task stress queues --minutes 1 [--seed S] [--nodes 1|3|5|7] [--no-faults]
@@ -16,6 +17,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
+import { assertObjectMatch } from "@std/assert";
 import { type Client, connect, type JobOutcome } from "../../../src/client/public.ts";
 import { NodeCluster } from "../../support/processes/cluster.ts";
 import { type Fault, PROCESS_FAULTS } from "./faults.ts";
@@ -213,10 +215,26 @@ async function produce(client: Client, durationMs: number): Promise<Map<number, 
       else batch.enqueue("jobs", job, { ...options, delayMs: id % 7 === 0 ? 500 : 0 });
     }
     writes.push(batch.commit());
-    batches.push(Promise.all(writes).then(() => Promise.all(ids.filter(hasOutcome).map(waitFor))));
+    const children = ids.filter(hasOutcome);
+    batches.push(
+      Promise.all(writes).then(() => Promise.all([...children.map(waitFor), join(client, children)])),
+    );
   }
   await Promise.all(batches);
   return outcomes;
+}
+
+/** Runs a job after these, and throws unless it finds that none of them is pending. */
+async function join(client: Client, ids: readonly number[]): Promise<void> {
+  const keys = ids.map((id) => `outcomes/${id}`);
+  const enqueued = await client.queue<string[], number>("joins").enqueue(keys, {
+    after: { keys, timeoutMs: 10 * TIMEOUT_MS },
+    outcome: { prefix: "joins/", ttlMs: 10 * TIMEOUT_MS },
+  });
+  assertObjectMatch(await client.waitForOutcome(enqueued, { timeoutMs: TIMEOUT_MS }), {
+    state: "completed",
+    result: 0,
+  });
 }
 
 /** All tenants use the same names for their groups. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { assertEquals, assertRejects } from "@std/assert";
-import { type Client, ClientError, type Job, type Queue } from "../../../src/client/public.ts";
+import { type Client, ClientError, type Queue } from "../../../src/client/public.ts";
 import { JsonWorker } from "./workers.ts";
 
 /** What each use of a feature gets. The queue is new, and the worker claims from it. */
@@ -16,16 +16,16 @@ interface Context {
 }
 type Use = (context: Context) => Promise<unknown>;
 
+const ttlMs = 60_000;
+
 /** New commands. Each must fail with `levelTooLow` until every node is upgraded, and then succeed. */
 const COMMANDS: Readonly<Record<string, Use>> = {
-  "a conditional update": ({ queue }) =>
-    queue.update("00000000000000010000", "job", { ifChecksum: "00000000" }),
-  "an enqueue with an outcome": ({ queue }) =>
-    queue.enqueue("job", { outcome: { key: `outcomes/${queue.name}`, ttlMs: 60_000 } }),
-  "a transaction that completes a job": ({ client, queue }) =>
-    inHandler(queue, (job) => client.atomic().sum("completions", 1n).complete(job).commit()),
-  "a write that a job fences": ({ client, queue }) =>
-    inHandler(queue, (job) => client.put("fenced", "", { fence: job })),
+  "an enqueue with an outcome prefix": ({ queue }) =>
+    queue.enqueue("job", { outcome: { prefix: `${queue.name}/`, ttlMs } }),
+  "an enqueue after another job": async ({ queue }) => {
+    const { outcomeKey } = await queue.enqueue("child", { outcome: { key: queue.name, ttlMs } });
+    await queue.enqueue("parent", { after: { keys: [outcomeKey], timeoutMs: ttlMs } });
+  },
 };
 
 /** New queries. Each must ask for an upgrade at a node of the last release, and succeed at an upgraded one. */
@@ -33,46 +33,42 @@ const QUERIES: Readonly<Record<string, Use>> = {};
 
 /** New rules for existing commands, with what `observe` must return below the level and above it. */
 const RULES: Readonly<Record<string, { observe: Use; below: unknown; above: unknown }>> = {
-  "a purge that waits for due jobs spares the next enqueue": {
-    async observe({ client, queue }) {
-      // They fall due together, and are more than the store makes ready in one entry.
-      await queue.pause();
-      await Promise.all([1, 2].map(() => {
-        const transaction = client.atomic();
-        for (let n = 0; n < 1_000; n++) transaction.enqueue(queue, "due", { group: "a", delayMs: 1 });
-        return transaction.commit();
-      }));
-      await Promise.all([queue.purge({ state: "ready" }), queue.enqueue("later", { group: "b" })]);
-      return await Array.fromAsync(queue.list("ready", { group: "b" }), ({ message }) => message);
-    },
-    below: ["later"],
-    above: ["later"],
-  },
-  "a debounced job that fails beside its successor is not retried": {
+  "a late acknowledgement leaves a failed job failed": {
     async observe({ queue, worker }) {
-      const deduplication = { id: "a", until: "started", replace: true } as const;
-      await queue.enqueue("old", { deduplication, backoffScheduleMs: [3_600_000] });
-      const receipt = await worker.claim();
-      await queue.enqueue("new", { deduplication });
-      await worker.settle("fail", receipt, { error: "on purpose" });
-      const { ready, delayed } = await queue.stats();
-      return { ready, delayed };
+      const { id } = await queue.enqueue("job");
+      const late = await worker.claim(100);
+      await worker.settle("fail", await worker.claim(), { retry: false });
+      await worker.settle("acknowledge", late).catch(() => {});
+      return (await queue.get(id))?.state;
     },
-    below: { ready: 1, delayed: 1 },
-    above: { ready: 1, delayed: 0 },
+    below: undefined,
+    above: "failed",
+  },
+  "an outcome names its queue, and leaves out an error's cause": {
+    async observe({ client, queue }) {
+      const enqueued = await queue.enqueue("job", {
+        outcome: { key: queue.name, ttlMs },
+        backoffScheduleMs: [],
+      });
+      const stop = new AbortController();
+      const fail = () => Promise.reject(new Error("on purpose", { cause: "secret" }));
+      await queue.listen(fail, { signal: stop.signal, onError() {}, onFailed: () => stop.abort() });
+      const outcome = await client.waitForOutcome(enqueued);
+      return [outcome.queue === queue.name, outcome.state === "failed" && outcome.error];
+    },
+    below: [false, "Error: on purpose\ncaused by: secret"],
+    above: [true, "Error: on purpose"],
+  },
+  "the last enqueue of a transaction takes a shared key": {
+    async observe({ client, queue: { name } }) {
+      const options = { outcome: { key: name, ttlMs } };
+      await client.atomic().enqueue(`${name}-z`, 0, options).enqueue(`${name}-a`, 1, options).commit();
+      return (await client.getOutcomes([name]))[0]!.id.slice(-1);
+    },
+    below: "0",
+    above: "1",
   },
 };
-
-/** Calls `use` in the handler of a new job, and settles as it does. */
-async function inHandler(queue: Queue<string>, use: (job: Job) => Promise<unknown>): Promise<unknown> {
-  const stop = new AbortController();
-  let used: Promise<unknown> | undefined;
-  await queue.enqueue("job");
-  await queue.listen((_, job) => Promise.allSettled([used = use(job)]).then(() => stop.abort()), {
-    signal: stop.signal,
-  });
-  return await used;
-}
 
 /** Uses every new feature, and checks the outcome that the cluster's level or its nodes call for. */
 export class NewFeatures {

@@ -1,5 +1,5 @@
 /**
- * Random queue commands and queries, up to `LEVEL.tenants`, as bytes that any build can apply.
+ * Random queue commands and queries, up to `LEVEL.outcomes`, as bytes that any build can apply.
  *
  * @module
  */
@@ -9,6 +9,7 @@ import {
   MAX_PRIORITY,
   type MessageId,
   type Mutation,
+  NO_JOB_RESULT,
   QUEUE_DATABASE,
   type QueueName,
   type SettingChange,
@@ -46,6 +47,11 @@ const ACTIONS: readonly ClaimUpdate["action"][] = [
   "failPermanently",
   "releaseToFront",
   "postpone",
+];
+const RESULTS = [
+  NO_JOB_RESULT,
+  { json: bytes('"text"'), error: "" },
+  { ...NO_JOB_RESULT, error: "too large" },
 ];
 const UNKNOWN_ID: MessageId = { version: 1, position: 0 };
 const NO_BYTES = new Uint8Array();
@@ -85,6 +91,10 @@ export class RandomQueueCommands {
         const ids = random.chance(0.7) ? [this.#pickId(name)] : [];
         return encodeStoreCommand("changeMessages", { ...name, action, state, ids, limit });
       },
+      () => this.#createClaimedTransaction(name),
+      () => this.#createClaimedTransaction(name),
+      () =>
+        random.chance(0.1) ? encodeStoreCommand("dropDatabase", { database: QUEUE_DATABASE }) : enqueue(1),
       () => encodeStoreCommand("purgeGroup", { ...name, group, state, limit }),
       () =>
         encodeStoreCommand("purge", {
@@ -102,7 +112,7 @@ export class RandomQueueCommands {
     return random.pick(random.chance(0.6) ? common : occasional)();
   }
 
-  /** Any query but `queueStats`, which has gained a result. */
+  /** Any query but `queueMessage` and `queueStats`, which have gained results. */
   createQuery(): Uint8Array {
     const { random } = this;
     const name = this.#pickQueue();
@@ -118,7 +128,6 @@ export class RandomQueueCommands {
     };
     const groups = { ...name, onlyBlocked: random.chance(0.5), limit: 5 };
     return random.pick([
-      () => encodeStoreQuery("queueMessage", { ...name, id: this.#pickId(name) }),
       () => encodeStoreQuery("queueMessages", page),
       () => encodeStoreQuery("groupMessages", { ...page, group }),
       () => encodeStoreQuery("tenantMessages", { ...page, tenant, group: random.pick([group, NO_BYTES]) }),
@@ -144,9 +153,12 @@ export class RandomQueueCommands {
       rank: MAX_PRIORITY - random.pick([0, 0, 0, 1]),
       deduplicationId: isDeduplicated ? bytes("d") : NO_BYTES,
       until: isDeduplicated && random.chance(0.7) ? "started" as const : "finished" as const,
+      outcome: this.#hasOutcomes && random.chance(isDeduplicated ? 0.9 : 0.4)
+        ? { key: bytes(isDeduplicated ? "o" : random.pick(["o", "o1", "o2"])), ttlMs: 3_000 }
+        : undefined,
     };
     const hasControls = this.machine.getFeatureLevel() >= LEVEL.queueControls &&
-      (isDeduplicated || isSubqueued({ ...controls, sequence: 0 }));
+      (isDeduplicated || controls.outcome || isSubqueued({ ...controls, sequence: 0 }));
     const isDebounced = hasTenants && controls.until === "started" && random.chance(0.7);
     const value = queueMessage(
       {
@@ -160,13 +172,32 @@ export class RandomQueueCommands {
     return mutation("enqueue", random.pick(QUEUES), value, { ttlMs: random.pick([0, 0, 30, 2_000]) });
   }
 
+  get #hasOutcomes(): boolean {
+    return this.machine.getFeatureLevel() >= LEVEL.outcomes;
+  }
+
+  /** Enqueues in a transaction that completes a job or is fenced by it, if the claim holds. */
+  #createClaimedTransaction({ queue }: QueueName): Uint8Array {
+    const { random } = this;
+    const claims = this.#claims.filter(() => random.chance(0.2)).slice(0, 2).map(({ id, order }) => (
+      { queue, id, claim: order, completes: random.chance(0.7), ...random.pick(RESULTS) }
+    ));
+    return atomic([this.#createEnqueue(2), this.#createEnqueue(2)], { claims });
+  }
+
   #createConsume(name: QueueName, version: number): Uint8Array {
     const { random } = this;
     const claimed = this.#listKeys(name, "claimed").map((key) => toKeys(name).parseLocation(key)!);
     this.#claims = [...this.#claims.slice(-6), ...claimed.slice(0, 4)];
     const claims = new Map(this.#claims.map((each) => [formatMessageId(each.id), each]));
     const updates = [...claims.values()].filter(() => random.chance(0.3)).map(({ id, order }) => (
-      { action: random.pick(ACTIONS), id, claim: order, error: "failed", delayMs: random.pick([0, 30]) }
+      {
+        action: random.pick(ACTIONS),
+        id,
+        claim: order,
+        error: "failed\n    at handler",
+        delayMs: random.pick([0, 30]),
+      }
     ));
     const consumer = random.below(4);
     const idleVersion = this.#idleVersions.get(consumer) ?? 0;
@@ -174,6 +205,7 @@ export class RandomQueueCommands {
     return encodeStoreCommand("consume", {
       ...name,
       updates,
+      results: this.#hasOutcomes ? updates.map((_, position) => ({ position, ...random.pick(RESULTS) })) : [],
       limit: random.pick([0, 1, 1, 5, 30]),
       acceptsSuspect: random.chance(0.4),
       ttlMs: random.pick([15, 15, 3_000]),

@@ -39,22 +39,28 @@ export async function verifySavedFiles(
   files: SavedFiles,
   verifyRestored?: (client: Client) => Promise<void>,
 ): Promise<void> {
-  const { backupPath, exportPath } = files;
-  for (const command of ["restore", "import"] as const) {
-    await using cluster = new NodeCluster({ nodeCount: 1 });
-    const config = ["--config", `${cluster.directory}/node-1.toml`];
-    if (command === "restore") {
-      await build.run("restore", backupPath, `${cluster.dataDirectory}/1`, ...config);
-    }
-    cluster.node(1).program = build.program;
-    await cluster.startAll();
-    if (command === "import") {
-      await build.run("import", exportPath, ...config, "--timeout", `${TIMEOUT_MS}ms`);
-    }
-    await using client = await build.library.connect({ servers: cluster.servers, timeoutMs: TIMEOUT_MS });
-    await verifyStore(client, files, command);
-    if (command === "restore") await verifyRestored?.(client);
-  }
+  await openFile(build, "restore", files.backupPath, async (client) => {
+    await verifyStore(client, files, "restore");
+    await verifyRestored?.(client);
+  });
+  await openFile(build, "import", files.exportPath, (client) => verifyStore(client, files, "import"));
+}
+
+/** Starts a node of `build` with the contents of a backup or an export, and passes its client to `verify`. */
+export async function openFile(
+  build: Build,
+  command: "restore" | "import",
+  path: string,
+  verify: (client: Client) => Promise<void>,
+): Promise<void> {
+  await using cluster = new NodeCluster({ nodeCount: 1 });
+  const config = ["--config", `${cluster.directory}/node-1.toml`];
+  if (command === "restore") await build.run("restore", path, `${cluster.dataDirectory}/1`, ...config);
+  cluster.node(1).program = build.program;
+  await cluster.startAll();
+  if (command === "import") await build.run("import", path, ...config, "--timeout", `${TIMEOUT_MS}ms`);
+  await using client = await build.library.connect({ servers: cluster.servers, timeoutMs: TIMEOUT_MS });
+  await verify(client);
 }
 
 /** Checks that a store has the keys of the files, and the waiting jobs, which only an export omits. */

@@ -16,7 +16,8 @@ import { verifyEarlierRelease } from "./earlier_releases.ts";
 import { storeHeldJobs, storeJobsDueSoon, verifyHeldJobs, verifyJobsDueSoon } from "./held_jobs.ts";
 import { NewFeatures } from "./new_features.ts";
 import { assertOldClientsObeyGroups, assertOldClientsObeyTenants } from "./old_clients.ts";
-import { saveFiles, verifySavedFiles } from "./saved_files.ts";
+import { endOpenOutcomes, storeOpenOutcomes, storeParent } from "./open_outcomes.ts";
+import { openFile, type SavedFiles, saveFiles, verifySavedFiles } from "./saved_files.ts";
 import { bringTenantsToLimits } from "./tenants_at_limits.ts";
 import { storeWaitingJobs, verifyWaitingJobs } from "./waiting_jobs.ts";
 import { TIMEOUT_MS, Workload } from "./workload.ts";
@@ -85,6 +86,7 @@ async function upgradeCluster(
     const { version } = await oldClient.put("locked-count", "0");
     cleanup.use(await storeWaitingJobs(oldClient));
     await storeHeldJobs(oldClient, nodes.httpUrl);
+    await storeOpenOutcomes(oldClient, nodes.httpUrl);
     const files = await saveFiles(cluster.directory, oldClient, (...args) => nodes.run(old, ...args));
     for (const build of [old, current]) {
       workloads.push(cleanup.use(new Workload(build, await nodes.connect(build), nodes.servers, version)));
@@ -117,7 +119,7 @@ async function upgradeCluster(
       "upgrading node 3 during purges and changes of settings; limits hold, and new features work",
       async () => {
         await crossLevel(nodes, old, current, options);
-        for (const workload of workloads) workload.useOutcomes(client);
+        await storeParent(client, (...args) => nodes.run(old, ...args));
         await verifyHeldJobs(oldClient);
         await features.assertAboveLevel();
         for (const check of [assertOldClientsObeyGroups, assertOldClientsObeyTenants]) {
@@ -125,7 +127,11 @@ async function upgradeCluster(
         }
       },
     );
-    await step(`${old.version} refuses the directory of node 3`, () => nodes.assertRefuses(3, old, current));
+    await step(`${old.version} refuses the directory of node 3, which then leads`, async () => {
+      await nodes.run(current, "snapshot", "--node", "3");
+      await nodes.assertRefuses(3, old, current);
+      await nodes.makeLeader(3);
+    });
 
     log("checking the results");
     await Promise.all(workloads.map((workload) => workload.finish()));
@@ -136,12 +142,33 @@ async function upgradeCluster(
     const lockRounds = workloads.reduce((sum, { rounds }) => sum + rounds.locks, 0);
     assertEquals((await client.get("locked-count"))?.text, `${lockRounds}`, "the lock excluded");
     log(`restoring a backup and importing an export of ${old.version}`);
-    await verifySavedFiles(current, files, verifyHeldJobs);
+    await verifyOldFiles(current, files);
+    log(`releasing a waiting job, here and in a backup of ${current.version}`);
+    await verifyParent(nodes, current, oldClient, `${cluster.directory}/current.backup`);
     for (const { rounds } of workloads) log(`completed rounds: ${JSON.stringify(rounds)}`);
   } catch (error) {
     console.error(cluster.lastLines());
     throw error;
   }
+}
+
+function verifyOldFiles(current: Build, files: SavedFiles): Promise<void> {
+  return verifySavedFiles(current, files, async (restored) => {
+    await verifyHeldJobs(restored);
+    await endOpenOutcomes(restored, { hasParent: false });
+  });
+}
+
+async function verifyParent(
+  nodes: Nodes,
+  current: Build,
+  oldClient: Client,
+  backupPath: string,
+): Promise<void> {
+  const release = (client: Client) => endOpenOutcomes(client, { hasParent: true });
+  await nodes.run(current, "backup", backupPath);
+  await release(oldClient);
+  await openFile(current, "restore", backupPath, release);
 }
 
 /**

@@ -18,8 +18,8 @@ export class JsonWorker {
   }
 
   /** Claims the next job, and returns its receipt. */
-  async claim(): Promise<string> {
-    return (await this.#post("claim", { ttl_ms: TIMEOUT_MS })).message.receipt;
+  async claim(ttlMs = TIMEOUT_MS): Promise<string> {
+    return (await this.#post("claim", { ttl_ms: ttlMs })).message.receipt;
   }
 
   /** Claims jobs until none can start. */

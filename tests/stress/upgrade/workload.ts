@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertObjectMatch } from "@std/assert";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client, Job } from "../../../src/client/public.ts";
 import { VERSION } from "../../../src/version.ts";
@@ -14,6 +14,12 @@ import type { Build } from "./builds.ts";
 export const TIMEOUT_MS = 60_000;
 /** The pause between the rounds of each activity, which leaves the nodes a core. */
 const PAUSE_MS = 20;
+
+interface Report {
+  readonly app: string;
+  readonly n: number;
+  readonly stage: 1 | 2;
+}
 
 export class Workload {
   /** How many rounds each activity has completed. */
@@ -28,8 +34,6 @@ export class Workload {
   readonly #producers: Promise<unknown>;
   readonly #watched: number[] = [];
   readonly #handled = new Set<number>();
-  /** Set once the level has risen. */
-  #outcomes: { readonly producer: Client; readonly firstRound: number } | undefined;
 
   /** @param client a client of `build`'s library */
   constructor(build: Build, client: Client, servers: readonly string[], afterVersion: string) {
@@ -46,7 +50,7 @@ export class Workload {
     ]);
     const { signal } = this.#consuming;
     const worker = client.queue<number>(this.#name).listen((n) => this.#handled.add(n), { signal });
-    const reporter = client.queue<number>(`${this.#name}-reports`).listen((n, job) => this.#report(n, job), {
+    const reporter = client.queue<Report>("reports").listen((report, job) => this.#report(report, job), {
       signal,
     });
     this.running = Promise.all([this.#producers, worker, reporter, this.#watch(afterVersion)]);
@@ -60,11 +64,6 @@ export class Workload {
 
   get #isCurrent(): boolean {
     return this.#build.version === VERSION;
-  }
-
-  /** From now on, `producer`, a client of the working tree, awaits the outcomes of jobs that this build runs. */
-  useOutcomes(producer: Client): void {
-    this.#outcomes = { producer, firstRound: this.rounds.outcomes + 1 };
   }
 
   /** Resolves once each activity has completed a whole further round. */
@@ -95,10 +94,9 @@ export class Workload {
     assertEquals(entries.map(({ text }) => Number(text)).sort((a, b) => a - b), countTo(this.rounds.writes));
     assertEquals(Number((await client.get(`${this.#name}/count`))?.text), this.rounds.writes);
     assertEquals(await client.count({ prefix: `${this.#name}/commands/` }), this.rounds.commands);
-    const outcomeCount = this.rounds.outcomes - this.#outcomes!.firstRound;
-    assertEquals(await client.count({ prefix: `${this.#name}/outcomes/` }), outcomeCount);
+    assertEquals(await client.count({ prefix: `${this.#name}/outcomes/` }), this.rounds.outcomes);
     const effects = await client.get(`${this.#name}/effects`);
-    assertEquals(Number(effects?.text ?? 0), this.#isCurrent ? outcomeCount : 0, "each took effect once");
+    assertEquals(Number(effects?.text), this.rounds.outcomes, "each took effect once");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -141,24 +139,25 @@ export class Workload {
     });
   }
 
+  /** The workers of both builds share the queue, and each of a report's two stages goes to either. */
   async #awaitOutcome(n: number): Promise<void> {
-    if (this.#outcomes === undefined || n < this.#outcomes.firstRound) return;
-    const { producer } = this.#outcomes;
-    const key = `${this.#name}/outcomes/${n}`;
-    const { id } = await producer.queue(`${this.#name}-reports`).enqueue(n, {
-      outcome: { key, ttlMs: 3_600_000 },
+    const outcome = { key: `${this.#name}/outcomes/${n}`, ttlMs: 3_600_000 };
+    const report: Report = { app: this.#name, n, stage: 1 };
+    const enqueued = await this.#client.queue("reports").enqueue(report, { outcome });
+    const job = this.#isCurrent ? enqueued : outcome.key;
+    assertObjectMatch(await this.#client.waitForOutcome(job, { timeoutMs: TIMEOUT_MS }), {
+      state: "completed",
+      result: n,
     });
-    const outcome = await producer.waitForOutcome(key, { timeoutMs: TIMEOUT_MS });
-    assertEquals(outcome, { state: "completed", id, ...this.#isCurrent && { result: n } });
   }
 
-  /** A worker of the last release just returns, and leaves no result. */
-  async #report(n: number, job: Job): Promise<number> {
-    if (this.#isCurrent) {
-      await this.#client.put(`${this.#name}/progress`, `${n}`, { fence: job });
-      await this.#client.atomic().sum(`${this.#name}/effects`, 1n).complete(job, n).commit();
-    }
-    return n;
+  async #report({ app, n, stage }: Report, job: Job): Promise<void> {
+    await this.#client.put(`${app}/progress`, `${n}`, { fence: job });
+    const next = this.#client.atomic();
+    const outcome = { key: `${app}/outcomes/${n}`, ttlMs: 3_600_000 };
+    if (stage === 1) next.enqueue("reports", { app, n, stage: 2 }, { outcome });
+    else next.sum(`${app}/effects`, 1n);
+    await next.complete(job, n).commit();
   }
 
   /** Changes settings, debounces and purges, which nodes of both versions must apply alike. */
