@@ -5,6 +5,8 @@
  */
 import type { Job, JobListener, Outcome } from "./test_lanes.ts";
 
+const SLOWEST_COUNT = 15;
+
 export class TestReport implements JobListener {
   readonly #jobCount: number;
   readonly #verbose: boolean;
@@ -53,6 +55,19 @@ export class TestReport implements JobListener {
       } failures; ` +
         `running ${running.join(", ") || "background jobs"}`,
     );
+  }
+
+  /** A job is a file, or a folder whose files share a process. Its time includes waiting for a core. */
+  printSlowest(): void {
+    const slowest = this.#outcomes.filter(({ job }) => !job.isBackground).sort((a, b) =>
+      b.seconds - a.seconds
+    );
+    const format = ({ seconds, job }: Outcome) => `${seconds.toFixed(0).padStart(5)} s  ${job.name}`;
+    this.#print(["\nslowest files and folders:", ...slowest.slice(0, SLOWEST_COUNT).map(format)].join("\n"));
+    const background = this.#outcomes.filter(({ job }) => job.isBackground);
+    if (background.length > 0) {
+      this.#print(["in the background, on idle cores:", ...background.map(format)].join("\n"));
+    }
   }
 
   /** Repeats failures, so that they appear in the tail of a CI log. */
