@@ -3,7 +3,7 @@
  *
  * With `crash`, it dies as soon as it has committed an order.
  */
-import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
+import GUIDE from "../../docs/guides/jobs.md" with { type: "text" };
 import { createClient, type Job } from "../../src/client/mod.ts";
 import { Queue } from "../../src/client/store/queue.ts";
 import { sleep } from "../support/waiting.ts";

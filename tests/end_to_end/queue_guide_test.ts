@@ -1,7 +1,8 @@
-/** Runs the commands, the handlers and the Python worker of docs/guides/queues.md. */
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+/** Runs the commands, the handlers and the Python worker of docs/guides/queues.md and jobs.md. */
+import { assert, assertEquals, assertMatch, assertObjectMatch, assertRejects } from "@std/assert";
 import { createServer } from "node:http";
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
+import JOBS_GUIDE from "../../docs/guides/jobs.md" with { type: "text" };
 import { connect, NonRetryableError, QuotaExceededError, RetryLaterError } from "../../src/client/mod.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/queue_guide.golden" with { type: "text" };
@@ -107,7 +108,10 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   assertMatch(successText(await queue(`get mail ${id}`)), /^state: +delayed until 2/m);
   const listed: { state: string; json: unknown }[] = JSON.parse(successText(await queue("list mail --json")));
   assertEquals(listed.map(({ state, json }) => [state, json]), [["delayed", "hello"], ["ready", [1]]]);
-  assertEquals(JSON.parse(successText(await queue(`get mail ${id} --json`))), listed[0]);
+  assertObjectMatch(JSON.parse(successText(await queue(`get mail ${id} --json`))), {
+    ...listed[0],
+    lapses: 0,
+  });
   successText(await queue(`retry mail ${id}`));
   failureText(await queue(`retry mail ${id}`), 1);
   assertEquals(successText(await queue(`cancel mail ${id}`, "yes")), "deleted 1 message\n");
@@ -134,20 +138,16 @@ testOnProcesses("drafty queue list --json prints every message unless it is limi
 });
 
 testOnProcesses(
-  "the queue guide's handler honours Retry-After, and its producer gets a result",
+  "the queue guide's handler honours Retry-After",
   async () => {
     await using cluster = new HttpCluster(1);
     await cluster.start(1);
     await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
-    const [worker, waiter] = ["Put a job off", "Wait for a job's outcome"].map((heading) =>
-      /```ts ignore\n([^]*?)```/.exec(GUIDE.split(`## ${heading}`)[1]!)![1]!
-    );
-    const body = worker!.replace(/^import .*/, "").replaceAll(/^await /gm, "void ") + waiter;
-    const source = `export default async (client, RetryLaterError, console) => { ${body} }`;
+    const worker = /```ts ignore\n([^]*?)```/.exec(GUIDE.split("## Put a job off")[1]!)![1]!;
+    const body = worker.replace(/^import .*/, "").replaceAll(/^await /gm, "void ");
+    const source = `export default async (client, RetryLaterError) => { ${body} }`;
     const { default: start } = await import(`data:application/typescript,${encodeURIComponent(source)}`);
-    const logged: string[] = [];
-    await start(client, RetryLaterError, { log: (line: string) => logged.push(line) });
-    assertEquals(logged, ["/reports/may.pdf"]);
+    await start(client, RetryLaterError);
 
     await using endpoint = Deno.serve(
       { hostname: "127.0.0.1", port: 0, onListen() {} },
@@ -168,29 +168,23 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("the queue guide refunds an order whose job has failed for good", async () => {
-  await using cluster = new HttpCluster(1);
-  await cluster.start(1);
-  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
-  const section = GUIDE.split("## Act on a final failure")[1]!.split("\n## ")[0]!;
-  const body = [...section.matchAll(/```ts ignore\n([^]*?)```/g)].map(([, code]) => code).join("");
-  const source = `export default (client, console, fulfil, refund) => {
-    ${body.replaceAll(/^await /gm, "void ")}; return refundFailedOrders;
-  }`;
-  const { default: start } = await import(`data:application/typescript,${encodeURIComponent(source)}`);
-  const logged: string[] = [];
-  const refunded: number[] = [];
-  const refundFailedOrders = start(
-    client,
-    { error: (line: string) => logged.push(line) },
-    () => Promise.reject(new NonRetryableError("declined")),
-    (order: number) => refunded.push(order),
-  );
-  await eventually("onFailed", WAIT_TIMEOUT_MS, () => logged.length > 0);
-  await refundFailedOrders();
-  await refundFailedOrders();
-  assertEquals([logged, refunded], [["order 7 has failed for good: NonRetryableError: declined"], [7]]);
-});
+testOnProcesses(
+  "the programs that wait for a job and run a pipeline print what the guide shows",
+  async () => {
+    await using cluster = new HttpCluster(1);
+    await cluster.start(1);
+    const programs = Array.from(JOBS_GUIDE.matchAll(/```js\n([^]*?)```/g), ([, program]) => program!);
+    assertEquals(programs.length, 2);
+    for (const program of programs) {
+      const source = `export default async (connect, console) => { ${program.replace(/^import .*/, "")} }`;
+      const { default: start } = await import(`data:text/javascript,${encodeURIComponent(source)}`);
+      const logged: string[] = [];
+      const log = (...words: string[]) => logged.push(words.join(" "));
+      await start(() => connect({ servers: cluster.servers, timeoutMs: 20_000 }), { log });
+      assertEquals(logged, [/console\.log.* \/\/ (.*)/.exec(program)![1]]);
+    }
+  },
+);
 
 testOnProcesses("status, explain and queue stats lead to a full queue and to a failed job", async () => {
   await using cluster = new HttpCluster(1, "[storage]\nquota_bytes = 2000000");
@@ -458,17 +452,51 @@ testOnProcesses(
       }, { onError() {} });
       assertEquals(successText(await wait("7")), '{"square":49}\n');
       const completed = JSON.parse(successText(await wait("7 --json")));
-      assertEquals(completed, { ok: true, state: "completed", id: completed.id, result: { square: 49 } });
-      assertEquals({ ok: true, ...JSON.parse(successText(await run("get runs/7"))) }, completed);
-      assertEquals(
-        { ok: true, ...JSON.parse(JSON.parse(successText(await run("get runs/7 --json"))).value) },
-        completed,
-      );
+      const { id, ended_at: endedAt } = completed;
+      const fields = { state: "completed", id, queue: "jobs", result: { square: 49 } };
+      assertEquals(completed, { ok: true, ...fields, ended_at: endedAt });
+      assertEquals(JSON.parse(successText(await run("get runs/7"))), { ...fields, endedAt });
       assertMatch(failureText(await wait("0"), 1), /has failed: NonRetryableError: zero\\\w+\[2J\n$/);
       assertMatch(failureText(await wait("1"), 1), /was cancelled/);
-      assertMatch(JSON.parse((await wait("2 --json")).out).result_error, /bigint/);
+      const lost = await wait("2 --json");
+      assertMatch(JSON.parse(lost.out).result_error, /bigint/);
+      assertEquals([lost.exitCode, JSON.parse(lost.out).state], [11, "completed"]);
       assertEquals(successText(await wait("3")), "");
-      for (const partial of ["--wait", "--outcome key", "--outcome-ttl 1h --wait"]) {
+      const own = (n: number) =>
+        run(`queue enqueue jobs ${n} --outcome-prefix runs/ --outcome-ttl 1h --wait`);
+      assertEquals((await Promise.all([4, 5].map(own))).map(successText), [
+        '{"square":16}\n',
+        '{"square":25}\n',
+      ]);
+
+      const taken = wait("6 --delay 1h");
+      await eventually(
+        "the job",
+        WAIT_TIMEOUT_MS,
+        async () => (await handle.queue("jobs").stats()).delayed > 0,
+      );
+      const child = successText(await run("queue enqueue idle 1 --outcome runs/7 --outcome-ttl 1h")).trim();
+      assertMatch(failureText(await taken, 1), /has taken the key "runs\/7"/);
+      assertMatch(
+        failureText(await wait("8 --after-key runs/8 --after-timeout 1h"), 1),
+        /"runs\/8" does not/,
+      );
+      const parentId = successText(await run("queue enqueue parents 1 --after-key runs/7 --after-timeout 1h"))
+        .trim();
+      assertMatch(successText(await run(`queue get parents ${parentId}`)), /1 pending outcome.*"runs\/7"/);
+      failureText(await run(`queue cancel idle ${child} --state failed`), 1);
+      successText(await run(`queue cancel idle ${child} --state ready`));
+      assertEquals((await handle.queue("parents").get(parentId))?.state, "ready");
+
+      const both = "--outcome key --outcome-prefix key/ --outcome-ttl 1h";
+      for (const partial of [
+        "--wait",
+        "--outcome key",
+        "--outcome-ttl 1h --wait",
+        both,
+        "--after-key key",
+        "--after-timeout 1h",
+      ]) {
         failureText(await run(`queue enqueue jobs 1 ${partial}`), 2);
       }
     }

@@ -35,7 +35,7 @@ export function attachScopes(identity: Identity, write: Write): Write | ErrorRes
     const message = mutation.kind === "enqueue" ? decodeQueueMessage(mutation.value) : undefined;
     if (message?.replacement === undefined) return mutation;
     const replacement = { ...message.replacement, writable: listCoveredRanges(identity, atomic.database) };
-    return { ...mutation, value: encodeQueueMessage(message, message.controls, replacement) };
+    return { ...mutation, value: encodeQueueMessage(message, message.controls, replacement, message.after) };
   };
   try {
     const mutations = atomic.mutations.map(attach);
