@@ -134,7 +134,9 @@ export class V8Input {
     let at = this.#skip(count * width);
     if (width === 1 && count > MAX_LOOPED_LENGTH) {
       const bytes = this.#bytes.subarray(at, at + Math.min(count, maxBytes));
-      if (isAscii(bytes)) return utf8.decode(bytes);
+      const decoded = utf8.decode(bytes);
+      // A byte above 0x7f either joins the next into one character, or becomes U+FFFD.
+      if (decoded.length === bytes.length && !decoded.includes("\ufffd")) return decoded;
     }
     let text = "";
     for (let left = Math.min(count, Math.floor(maxBytes / width)); left > 0; left -= DECODE_CHUNK_LENGTH) {
@@ -160,9 +162,4 @@ export class V8Input {
     this.#offset += count;
     return start;
   }
-}
-
-function isAscii(bytes: Uint8Array): boolean {
-  for (let at = 0; at < bytes.length; at++) if (bytes[at]! > 0x7f) return false;
-  return true;
 }
