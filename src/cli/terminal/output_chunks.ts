@@ -29,15 +29,21 @@ const BULK_BYTES = 32 * 1024;
 
 /**
  * The largest write to standard output that is safe to retry: PIPE_BUF, or one byte for a terminal, which
- * makes no atomicity guarantee. A file takes `totalBytes` at once, because it never fails with EAGAIN.
+ * makes no atomicity guarantee.
  */
-export function atomicWriteBytes(totalBytes: number): number {
+export function atomicWriteBytes(): number {
   if (Deno.stdout.isTerminal()) return 1;
-  if (totalBytes >= BULK_BYTES && !IS_WINDOWS) {
-    const info = process.getBuiltinModule("node:fs").fstatSync(1);
-    if (!info.isFIFO() && !info.isSocket()) return totalBytes;
-  }
   return Deno.build.os === "linux" ? 4096 : 512;
+}
+
+/**
+ * Whether `totalBytes` are best written at once, which a file allows because it never fails with EAGAIN. Only
+ * asynchronous writes are slow enough to be worth the question, which loads `node:fs`.
+ */
+export function isBulkForFile(totalBytes: number): boolean {
+  if (totalBytes < BULK_BYTES || IS_WINDOWS || Deno.stdout.isTerminal()) return false;
+  const info = process.getBuiltinModule("node:fs").fstatSync(1);
+  return !info.isFIFO() && !info.isSocket();
 }
 
 /** Yields each chunk to write. Pass the number of bytes written to `next()`, or undefined on EAGAIN. */
