@@ -5,7 +5,7 @@
  */
 import { CommandError, UsageError } from "./errors.ts";
 import { jsonLine } from "./formats/json.ts";
-import { escapeJson, jsonText, printable } from "./formats/render.ts";
+import { escapeJson, printable } from "./formats/render.ts";
 import type { CliIo } from "./terminal/io.ts";
 
 export interface Result {
@@ -30,9 +30,8 @@ export interface Result {
 }
 
 export interface ItemFormat<Item> {
-  json(item: Item): unknown;
-  /** The same as JSON text, if that is quicker to get. */
-  encodedJson?(item: Item): string;
+  /** The item as JSON text, on one line. */
+  json(item: Item): string;
   text(item: Item): string;
   /** Prints JSON Lines instead of an array. */
   readonly lines?: boolean;
@@ -88,14 +87,13 @@ export function createOutput(io: CliIo, args: Readonly<Record<string, unknown>>)
       if (text !== undefined) io.out(text);
       if (note !== undefined) io.err(`${note}\n`);
     },
-    async printEach(items, { json, encodedJson, text, lines, live, limit }) {
-      const toJson = (item: Parameters<typeof json>[0]) =>
-        encodedJson ? escapeJson(encodedJson(item)) : jsonText(json(item));
+    async printEach(items, { json, text, lines, live, limit }) {
       let chunk = "";
       let count = 0;
       for await (const item of items) {
         if (!args.json) chunk += text(item);
-        else chunk += lines ? `${toJson(item)}\n` : (count === 0 ? "[\n" : ",\n") + toJson(item);
+        else if (lines) chunk += `${escapeJson(json(item))}\n`;
+        else chunk += (count === 0 ? "[\n" : ",\n") + escapeJson(json(item));
         if (++count === limit) break;
         if (!live && chunk.length < CHUNK_LENGTH) continue;
         await io.print(chunk);

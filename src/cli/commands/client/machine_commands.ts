@@ -41,7 +41,10 @@ const query = defineClientCommand({
     async function* readResults() {
       for await (const { results } of pages) yield* results;
     }
-    await context.printEach(readResults(), { json: bytesToJson, text: (bytes) => `${escapeBytes(bytes)}\n` });
+    await context.printEach(readResults(), {
+      json: (bytes) => JSON.stringify(bytesToJson(bytes)),
+      text: (bytes) => `${escapeBytes(bytes)}\n`,
+    });
     return {};
   },
 });

@@ -56,7 +56,11 @@ printed).`,
     return withDirectory("log", words, async (path) => {
       const inspection = withReadProgress(io, (files) => inspectDirectory(files, path));
       const items = (json ? jsonRecords : textLines)(inspection, { from, to });
-      await printEach(items, { json: toJsonValue, text: (line) => `${line}\n`, lines: true });
+      await printEach(items, {
+        json: (item) => JSON.stringify(toJsonValue(item)),
+        text: (line) => `${line}\n`,
+        lines: true,
+      });
       return inspection.damage.length > 0 ? { exitCode: EXIT_CODES.corruption } : {};
     });
   },
