@@ -99,7 +99,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of the storage quota."
-          action: "Delete unneeded keys or queue messages (drafty queue stats), or raise storage.quota_bytes on every voter, before writes are rejected."
+          action: "Delete unneeded keys or jobs (drafty queue stats), or raise storage.quota_bytes on every voter, before writes are rejected."
 
       - alert: DraftyDiskHung
         # An fsync that never returns is missing from the histogram that DraftySlowDisk uses.
@@ -154,7 +154,7 @@ groups:
           action: "For busy, reduce the load. For no_space, free disk space."
 
       - alert: DraftyQueueBacklogOld
-        # Only the leader's view, because a node that is cut off still sees messages that were handled long ago.
+        # Only the leader's view, because a node that is cut off still sees jobs that were handled long ago.
         # The second half is `for: 5m` over all queues together. If many are behind, the metrics cover whichever are oldest
         # at each scrape, and none of those may last for five minutes.
         # The last part gives a queue its own five minutes after a pause.
@@ -185,7 +185,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Queue {{ $labels.queue }} uses more than half of its space, and will reject enqueues when it is full."
-          action: "Check its workers and failed messages (drafty queue stats), or raise storage.quota_bytes on every voter."
+          action: "Check its workers and failed jobs (drafty queue stats), or raise storage.quota_bytes on every voter."
 
       - alert: DraftyQueueSpaceLow
         # A thousand small queues can use up the space together, and each stays far below its limit until the very end.
@@ -200,7 +200,7 @@ groups:
         expr: max by (job, database, queue) (drafty_queue_messages{state="failed"}) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "Queue {{ $labels.queue }} has {{ $value }} failed messages."
+          summary: "Queue {{ $labels.queue }} has {{ $value }} failed jobs."
           action: "See their errors in the dashboard or with drafty queue list. Fix the cause, then run drafty queue retry. Until then, each blocks its group."
 
       # Not increase(): a node that restarts and replays its log would look like a counter reset.
@@ -214,7 +214,7 @@ groups:
           unless time() - max by (job, database, queue) (drafty_queue_last_drop_timestamp_seconds) > 3600
         labels: { severity: ticket }
         annotations:
-          summary: "Queue {{ $labels.queue }} has dropped failed messages in the last hour, {{ $value }} in total."
+          summary: "Queue {{ $labels.queue }} has dropped failed jobs in the last hour, {{ $value }} in total."
           action: "They were not retried within the queue's retention (drafty queue settings). Fix the cause and retry the remaining ones."
 
       - alert: DraftyQueuesUnmonitored

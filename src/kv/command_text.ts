@@ -21,7 +21,7 @@ export function formatAtomic(
 ): string {
   const conditions = [
     ...fences.map(({ name, fencingToken }) => `lock ${format(name)} is held with token ${fencingToken}`),
-    ...claims.map(({ id, claim }) => `message ${formatMessageId(id)} has claim ${claim}`),
+    ...claims.map(({ id, claim }) => `job ${formatMessageId(id)} has claim ${claim}`),
     ...checks.map(({ key, version }: Check) =>
       version === 0 ? `${format(key)} does not exist` : `${format(key)} has version ${version}`
     ),
@@ -29,7 +29,7 @@ export function formatAtomic(
   const condition = conditions.length === 0 ? "" : `if ${conditions.join(" and ")}: `;
   const actions = [
     ...mutations.map((mutation) => formatMutation(mutation, format)),
-    ...claims.filter(({ completes }) => completes).map(({ id }) => `complete message ${formatMessageId(id)}`),
+    ...claims.filter(({ completes }) => completes).map(({ id }) => `complete job ${formatMessageId(id)}`),
   ];
   return `${condition}${actions.length === 0 ? "nothing" : actions.join("; ")}`;
 }
@@ -63,7 +63,7 @@ function formatMutation({ kind, key, before, value }: Mutation, format: FormatBy
     case "increment":
       return `${kind} ${format(key)} = ${format(value)}`;
     case "enqueue": {
-      const action = decodeQueueMessage(value)?.replacement?.ids.length ? "update a message of" : kind;
+      const action = decodeQueueMessage(value)?.replacement?.ids.length ? "update a job of" : kind;
       return `${action} ${format(key)} = ${format(value)}`;
     }
   }

@@ -153,7 +153,7 @@ function formatQueueFull(reader: ByteReader): string {
   const limitBytes = reader.varint();
   return `queue ${readQueueName(reader)} is full: it uses ${formatSize(usedBytes)} and the write needs ` +
     `${formatSize(growthBytes)} more, but other data and queues leave it ${formatSize(limitBytes)} ` +
-    "of the storage quota; let workers catch up, retry failed messages, purge those that you no longer need, or raise " +
+    "of the storage quota; let workers catch up, retry failed jobs, purge those that you no longer need, or raise " +
     "storage.quota_bytes on every voter (docs/guides/queues.md#a-full-queue)";
 }
 
@@ -175,7 +175,7 @@ function formatStoreFull(reader: ByteReader): string {
   const fix = compactableBytes >= growthBytes
     ? `old revisions use ${formatSize(compactableBytes)}, ` +
       "so compact history that you no longer need (docs/guides/history.md#retention-and-compaction)"
-    : "delete keys or queue messages that you no longer need";
+    : "delete keys or jobs that you no longer need";
   return `storage quota exceeded: ${formatSize(usedBytes)} of ${formatSize(quotaBytes)} are used ` +
     `and the write needs ${
       formatSize(growthBytes)

@@ -153,7 +153,7 @@ export class Admin {
   }
 
   /**
-   * Lists the queues that have messages, workers or recent work. `database` is empty for a queue that belongs
+   * Lists the queues that have jobs, workers or recent work. `database` is empty for a queue that belongs
    * to no named database. Any token without a scope may call this method.
    *
    * @example

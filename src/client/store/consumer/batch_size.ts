@@ -1,5 +1,5 @@
 /**
- * How many messages a consumer claims with one command, and the detection of a blocked event loop.
+ * How many jobs a consumer claims with one command, and the detection of a blocked event loop.
  *
  * @module
  */
@@ -14,7 +14,7 @@ const FIRST_BATCH_SIZE = 5;
 export const TICK_MS = 100;
 const LAG_MS = 300;
 /**
- * A download of claimed messages is slow if it takes more than this fraction of the claim TTL. A claim cannot
+ * A download of claimed jobs is slow if it takes more than this fraction of the claim TTL. A claim cannot
  * be renewed before its message has arrived, and after a fast download the batch doubles. The doubled batch
  * then takes at most half the TTL to download.
  */
@@ -25,7 +25,7 @@ const SLOW_DOWNLOAD_TTL_FRACTION = 0.25;
  */
 const MIN_SLOW_DOWNLOAD_MS = 1_000;
 /**
- * After this long without starting a handler, the consumer goes back to claiming few messages at a time,
+ * After this long without starting a handler, the consumer goes back to claiming few jobs at a time,
  * because the next jobs may be slower than the earlier ones.
  */
 const BATCH_RESET_MS = 1_000;
@@ -33,10 +33,10 @@ const BATCH_RESET_MS = 1_000;
 export class BatchSize {
   readonly #platform: ClientPlatform;
   readonly #ttlMs: number;
-  /** It doubles while messages arrive and their handlers start promptly. */
+  /** It doubles while jobs arrive and their handlers start promptly. */
   #size = FIRST_BATCH_SIZE;
   /**
-   * Whether the last batch was slow to download, in which case the next is a single message. On a slow link,
+   * Whether the last batch was slow to download, in which case the next is a single job. On a slow link,
    * the claims of a large batch would expire before any of its handlers could start.
    */
   wasDownloadSlow = false;
@@ -47,7 +47,7 @@ export class BatchSize {
   #tickMs: number | undefined;
   #stalledMs = -Infinity;
   /**
-   * Whether the event loop has lagged lately, in which case the consumer claims fewer messages next time.
+   * Whether the event loop has lagged lately, in which case the consumer claims fewer jobs next time.
    * Handlers that block after an `await` seem to start promptly, so only this lag reveals them.
    */
   #hasLagged = false;
@@ -57,7 +57,7 @@ export class BatchSize {
     this.#ttlMs = ttlMs;
   }
 
-  /** The maximum number of messages for the next command to claim. */
+  /** The maximum number of jobs for the next command to claim. */
   next(): number {
     if (this.#platform.now() - this.#lastStartMs > BATCH_RESET_MS) {
       this.#size = Math.min(this.#size, FIRST_BATCH_SIZE);

@@ -15,7 +15,7 @@ import type { Claim } from "./job.ts";
 const MAX_UPDATES = 2 * MAX_CLAIMS;
 /** The most bytes of results in one command. More would fit, but would delay renewals on a slow link. */
 const MAX_BATCH_RESULT_BYTES = 2 * MAX_JOB_RESULT_BYTES;
-/** The settlements that the cluster rejects once their message has been claimed again. */
+/** The settlements that the cluster rejects once their job has been claimed again. */
 const NEEDS_CURRENT_CLAIM: ReadonlySet<ClaimUpdate["action"]> = new Set([
   "fail",
   "failPermanently",
@@ -60,7 +60,7 @@ export function selectUpdates<T>(
 ): { updates: Update<T>[]; takenCount: number; postponed: Update<T>[] } {
   const byMessage = new Map<string, Update<T>>();
   const postponed: Update<T>[] = [];
-  // A command may name a message only once, but a consumer can have both an expired and a new claim on it.
+  // A command may name a job only once, but a consumer can have both an expired and a new claim on it.
   function select(update: Update<T>): void {
     const id = `${update.id.version}/${update.id.position}`;
     if (byMessage.has(id)) postponed.push(update);
