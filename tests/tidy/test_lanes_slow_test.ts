@@ -61,3 +61,15 @@ testOnProcesses("a job fails if Deno.exit(0) cuts its tests short", async () => 
     await Deno.remove(path);
   }
 });
+
+Deno.test("the report lists the 15 slowest jobs, and background jobs apart from them", () => {
+  const lines: string[] = [];
+  const report = new TestReport(20, { print: (text) => void lines.push(...text.split("\n")) });
+  for (let seconds = 1; seconds <= 20; seconds++) {
+    const job = { name: `job-${seconds}`, args: [], timeoutMs: 1, isBackground: seconds === 20 };
+    report.onEnd({ job, ok: true, seconds, passed: 1, failed: 0, ignored: 0, output: "", failures: "" });
+  }
+  report.printSlowest();
+  assertEquals(lines.slice(1, 3), ["slowest files and folders:", "   19 s  job-19"]);
+  assertEquals(lines.slice(16), ["    5 s  job-5", "in the background, on idle cores:", "   20 s  job-20"]);
+});
