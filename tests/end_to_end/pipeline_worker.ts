@@ -1,14 +1,14 @@
 /**
- * A worker for `pipeline_example_test.ts`: `pipeline_worker.ts SERVERS [STEP]`. It dies in that step.
+ * A worker for `pipeline_example_test.ts`: `pipeline_worker.ts SERVERS STEP`. It dies in that step.
  *
- * The fourth call of the topic "failing" fails, and that of "slow" runs until it is aborted.
+ * If it survives the sixth call, it puts that off once, as after an HTTP 429. Two crashes have made the call a
+ * suspect, and a process never runs two suspects together, so a handler that waited for it would deadlock.
  */
-import { once } from "node:events";
 import { work } from "../../examples/pipeline/pipeline.ts";
-import { createClient, NonRetryableError } from "../../src/client/mod.ts";
+import { createClient, RetryLaterError } from "../../src/client/mod.ts";
 
 const [servers = "", fatalStep] = Deno.args;
-const client = createClient(servers, { timeoutMs: 60_000 });
+const client = createClient(servers, { timeoutMs: 60_000 }).database("crashes");
 
 function enter(step: string): void {
   if (step === fatalStep) Deno.kill(Deno.pid, "SIGKILL");
@@ -21,12 +21,10 @@ await work(
       enter("plan");
       return Array.from({ length: 10 }, (_, index) => `${topic} ${index}`);
     },
-    async call(question, { tenant, signal }) {
-      if (question.endsWith(" 5")) enter("call");
-      if (question === "failing 3") throw new NonRetryableError("no such page");
-      if (question === "slow 3") {
-        await Promise.all([once(signal, "abort"), client.put(`started/${tenant}`, "")]);
-        await client.put(`aborted/${tenant}`, "");
+    async call(question) {
+      if (question.endsWith(" 5")) {
+        enter("call");
+        if (await client.increment("tries") === 1) throw new RetryLaterError({ delayMs: 100 });
       }
       return question.toUpperCase();
     },
@@ -35,5 +33,5 @@ await work(
       return answers.join();
     },
   },
-  { claimTtlMs: 1_500 },
+  { claimTtlMs: 700 },
 );
