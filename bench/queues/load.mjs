@@ -32,6 +32,9 @@ const LATENCY_INTERVAL_MS = 50;
 /** How long both systems keep a result. None expires during a run. */
 const RESULT_TTL_MS = 3_600_000;
 const FAN_OUT = 10_000;
+/** A flow is a parent job and its children. How many flows, how many at once, and the children of each. */
+const FLOW_LOADS = [[100, 1, 10], [1_000, 100, 10], [5, 1, 900]];
+const FLOW_CONCURRENCY = 100;
 const US_PER_CLOCK_TICK = 10_000;
 
 const scaled = (count) => Math.ceil(count * plan.scale);
@@ -89,6 +92,37 @@ async function connectDrafty({ side, pids, servers, httpAddress }) {
     resultPaths: pids.length === 1 && producer.waitForOutcome
       ? [createLibraryPath(producer, consumer), createJsonPath(httpAddress)]
       : [],
+    // A baseline may be from before `after`.
+    flows: pids.length === 1 && producer.getOutcomes && createDraftyFlows(producer, consumer),
+  };
+}
+
+/**
+ * `run` enqueues a flow atomically, and resolves to its parent's result. `startWorkers` gets the handler of a
+ * child, and that of the children's results, and resolves to the function that stops both.
+ */
+function createDraftyFlows(producer, consumer) {
+  const createOutcome = (key = createOutcomeKey()) => ({ key, ttlMs: RESULT_TTL_MS });
+  return {
+    async run(children) {
+      const [atomic, keys, outcome] = [producer.atomic(), children.map(createOutcomeKey), createOutcome()];
+      for (const [at, job] of children.entries()) {
+        atomic.enqueue("children", job, { outcome: createOutcome(keys[at]) });
+      }
+      await atomic.enqueue("parents", keys, { outcome, after: { keys, timeoutMs: RESULT_TTL_MS } }).commit();
+      return (await producer.waitForOutcome(outcome.key)).result;
+    },
+    startWorkers(handleChild, handleResults) {
+      const stop = new AbortController();
+      const options = { concurrency: FLOW_CONCURRENCY, signal: stop.signal };
+      const handleParent = async (keys) =>
+        handleResults((await consumer.getOutcomes(keys)).map(({ result }) => result));
+      const running = Promise.all([
+        consumer.queue("children").listen(handleChild, options),
+        consumer.queue("parents").listen(handleParent, options),
+      ]);
+      return () => (stop.abort(), running);
+    },
   };
 }
 
@@ -196,6 +230,36 @@ async function connectBullMq({ side, pids, redisPort }) {
     count: () => queue.getJobCountByTypes("waiting", "delayed", "active", "failed"),
     readAccountedBytes: async () => Number(/used_memory:(\d+)/.exec(await redis.info("memory"))[1]),
     resultPaths: [await createBullMqPath(require("bullmq"), connection)],
+    flows: await createBullMqFlows(require("bullmq"), connection),
+  };
+}
+
+async function createBullMqFlows({ FlowProducer, QueueEvents, Worker }, connection) {
+  const producer = new FlowProducer({ connection }).setMaxListeners(0);
+  const events = new QueueEvents("parents", { connection }).setMaxListeners(0);
+  await events.waitUntilReady();
+  // The parent keeps its children's results, so they can be removed.
+  const toChild = (data) => ({ name: "job", queueName: "children", data, opts: { removeOnComplete: true } });
+  const parent = {
+    name: "job",
+    queueName: "parents",
+    opts: { removeOnComplete: { age: RESULT_TTL_MS / 1_000 } },
+  };
+  return {
+    async run(children) {
+      const { job } = await producer.add({ ...parent, children: children.map(toChild) });
+      return job.waitUntilFinished(events);
+    },
+    async startWorkers(handleChild, handleResults) {
+      const options = { connection, concurrency: FLOW_CONCURRENCY };
+      const handleParent = async (job) => handleResults(Object.values(await job.getChildrenValues()));
+      const workers = [
+        new Worker("children", ({ data }) => Promise.resolve(handleChild(data)), options),
+        new Worker("parents", handleParent, options),
+      ];
+      await Promise.all(workers.map((worker) => worker.waitUntilReady()));
+      return () => Promise.all(workers.map((worker) => worker.close()));
+    },
   };
 }
 
@@ -392,6 +456,15 @@ async function runRound(system) {
   return samples;
 }
 
+/** Resolves to the result of `call` for each item, with `concurrency` calls in flight. */
+async function callEach(items, concurrency, call) {
+  const [results, unsent] = [[], items.entries()];
+  await Promise.all(Array.from({ length: concurrency }, async () => {
+    for (const [at, item] of unsent) results[at] = await call(item);
+  }));
+  return results;
+}
+
 /** From the call that enqueues a job until the caller has its result. */
 async function measureResults(system) {
   const samples = [];
@@ -406,15 +479,39 @@ async function measureResults(system) {
       assert(jobs.every(({ n }) => results[n]?.n === n), `${system.side} returned a wrong result`);
     };
     for (const [count, concurrency] of [[300, 1], [6_000, 100]]) {
-      await run(`${concurrency} in flight`, scaled(count), concurrency, async (jobs) => {
-        const [results, unsent] = [[], jobs.values()];
-        await Promise.all(Array.from({ length: concurrency }, async () => {
-          for (const job of unsent) results[job.n] = await call(job);
-        }));
-        return results;
-      });
+      await run(
+        `${concurrency} in flight`,
+        scaled(count),
+        concurrency,
+        (jobs) => callEach(jobs, concurrency, call),
+      );
     }
     if (callAll) await run("fan-out", scaled(FAN_OUT), 100, callAll);
+  }
+  return samples;
+}
+
+/** Flows per second, each from its enqueue until the caller has the sum of its children's results. */
+async function measureFlows(system) {
+  const samples = [];
+  for (const [count, concurrency, length] of system.flows ? FLOW_LOADS : []) {
+    const flows = Array.from(
+      { length: scaled(count) },
+      (_, flow) => Array.from({ length }, (_, at) => createJob(flow * length + at)),
+    );
+    let [jobCount, results] = [0];
+    const stopWorkers = await system.flows.startWorkers(
+      ({ n }) => (jobCount++, n),
+      (numbers) => (jobCount++, sum(numbers)),
+    );
+    const work = async () => results = await callEach(flows, concurrency, system.flows.run);
+    samples.push(
+      ...await measure(system, `flows of ${length} children, ${concurrency} in flight`, flows.length, work),
+    );
+    await stopWorkers();
+    assert.equal(jobCount, flows.length * (length + 1), `${system.side} repeated a job`);
+    const expected = flows.map((children) => sum(children.map(({ n }) => n)));
+    assert.deepEqual(results, expected, `${system.side} returned a wrong result`);
   }
   return samples;
 }
@@ -471,5 +568,7 @@ const plainSystems = systems.filter(({ add }) => add !== undefined);
 const memory = await Promise.all(plainSystems.map((system) => measureMemory(system, scaled(80_000))));
 for (const [at, system] of plainSystems.entries()) report(system, memory[at]);
 // Last, because the results that are kept would count as memory.
-await takeTurns(systems.map((system) => ({ ...system, rowGroups: ["1 node"] })), measureResults);
+const singleNodeSystems = systems.map((system) => ({ ...system, rowGroups: ["1 node"] }));
+await takeTurns(singleNodeSystems, measureResults);
+await takeTurns(singleNodeSystems, measureFlows);
 process.exit();
