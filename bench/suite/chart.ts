@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { findRow, formatComparison, formatValue, median, type Results } from "./results.ts";
+import { describeRatios, findRatios, findRow, formatValue, median, type Results } from "./results.ts";
 
 interface Panel {
   readonly title: string;
@@ -42,6 +42,11 @@ const RIGHT_PANELS: readonly Panel[] = [
   coordinationPanel("Native protocol", "coordination"),
 ];
 
+/** The parts whose results the chart shows. */
+export const CHART_PARTS: readonly string[] = [...LEFT_PANELS, ...RIGHT_PANELS].flatMap(({ rows }) =>
+  rows.map(([, part]) => part)
+);
+
 function coordinationPanel(api: string, part: string): Panel {
   return {
     title: `${api}: watches and locks`,
@@ -56,9 +61,9 @@ const MARGIN = 28;
 const PANEL_WIDTH = 424;
 const HEADING_HEIGHT = 62;
 const ROW_HEIGHT = 38;
-/** Wide enough for a range, such as "1.2–1.6× slower". */
-const LABEL_WIDTH = 136;
-const BAR_WIDTH = 196;
+/** Wide enough for a range, such as "1.2× slower to 1.04× faster". */
+const LABEL_WIDTH = 176;
+const BAR_WIDTH = 156;
 const BAR_HEIGHT = 13;
 
 /** The background is opaque, because a page's theme can differ from the color scheme that an image sees. */
@@ -107,7 +112,7 @@ function drawPanel(results: Results, { title, note, rows }: Panel, x: number, y:
     const row = findRow(results, part, name);
     if (row === undefined) return [];
     const values = [median(row, "drafty"), median(row, peer)];
-    return [{ label, unit: row.unit, values, comparison: formatComparison(row, peer) }];
+    return [{ label, unit: row.unit, values, comparison: describeRatios(findRatios(row, peer), row.unit) }];
   }).filter(({ values }) => values.every(Number.isFinite));
   const panelMax = Math.max(...pairs.flatMap(({ values }) => values));
   return [

@@ -50,45 +50,42 @@ export function median(row: Row, side: string): number {
   return lowerMedian(row.runs[side] ?? []);
 }
 
-/** Rounds whose ratios differ by less than this are shown as one figure. */
-const STABLE_SPREAD = 1.1;
-
-/**
- * drafty's result divided by the other side's. That is one ratio if the rounds agree, and otherwise the lowest and the
- * highest, since a median would claim a precision that the next run does not have.
- */
+/** drafty's result divided by the other side's, in each round. Empty if a side was not measured. */
 export function findRatios(row: Row, side: string): number[] {
   const own = row.runs.drafty ?? [];
   const theirs = row.runs[side] ?? [];
-  // After a failed round, the others can no longer be paired.
-  const ratios = own.length === theirs.length ? own.map((value, round) => value / theirs[round]!) : [];
-  const lowest = Math.min(...ratios);
-  const highest = Math.max(...ratios);
-  return highest > lowest * STABLE_SPREAD ? [lowest, highest] : [computeRatio(row, side)];
+  if (own.length === theirs.length) return own.map((value, round) => value / theirs[round]!);
+  // After a failed round, the others can no longer be paired, so any two may belong together.
+  return own.flatMap((value) => theirs.map((other) => value / other));
 }
 
 export function computeRatio(row: Row, side: string): number {
   return median(row, "drafty") / median(row, side);
 }
 
-/** A label for the chart, in words, because a high ratio is good for throughput and bad for the rest. */
-export function formatComparison(row: Row | undefined, peer = "etcd"): string {
-  if (row === undefined) return "–";
-  const ratios = findRatios(row, peer);
-  const isMixed = ratios.some((ratio) => ratio < 1) && ratios.some((ratio) => ratio > 1);
-  return isMixed ? "no clear winner" : describeRatios(ratios, row.unit);
+/**
+ * The lowest and the highest of some ratios, as in "1.2–1.5×", or one figure if both round to it. A median would
+ * claim a precision that the next run does not have.
+ */
+export function formatRange(ratios: readonly number[], format: (ratio: number) => string): string {
+  const ends = [Math.min(...ratios), Math.max(...ratios)];
+  return ends.every(Number.isFinite) ? `${[...new Set(ends.map(format))].join("–")}×` : "–";
 }
 
-/** "1.4× faster", "1.2–1.5× faster", or "level" if the range spans 1. */
+/**
+ * The range of some ratios in words, because a high ratio is good for throughput and bad for the rest:
+ * "1.2–1.5× faster", or "1.4× slower to 1.1× faster" if it spans 1.
+ */
 export function describeRatios(ratios: readonly number[], unit: Metric["unit"]): string {
-  if (!ratios.every(Number.isFinite)) return "–";
-  const lowest = Math.min(...ratios);
-  if (lowest <= 1 && Math.max(...ratios) >= 1) return "level";
-  const factors = ratios.map((ratio) => Math.max(ratio, 1 / ratio)).sort((one, other) => one - other)
-    .map((factor) => factor.toFixed(1));
-  if (factors.at(-1) === "1.0") return "level";
-  const word = describeDirection(lowest, unit);
-  return `${[...new Set(factors)].join("–")}× ${word}`;
+  if (ratios.length === 0 || !ratios.every(Number.isFinite)) return "–";
+  const [lowest, highest] = [Math.min(...ratios), Math.max(...ratios)];
+  if (lowest < 1 && highest > 1) {
+    const worstFirst = unit === "/s" ? [lowest, highest] : [highest, lowest];
+    return worstFirst.map((ratio) => describeRatios([ratio], unit)).join(" to ");
+  }
+  const factors = ratios.map((ratio) => Math.max(ratio, 1 / ratio));
+  const range = formatRange(factors, (factor) => factor.toFixed(factor < 1.05 ? 2 : 1));
+  return range === "1.00×" ? range : `${range} ${describeDirection(lowest < 1 ? lowest : highest, unit)}`;
 }
 
 function describeDirection(ratio: number, unit: Metric["unit"]): string {

@@ -66,6 +66,7 @@ export const SELECTIONS: Readonly<Record<string, Selection>> = {
     ["Enqueues, 64 at a time", "BullMQ", ["queues", "1 node: enqueue, 64 in flight", "BullMQ, always"]],
     ["Enqueues in batches of 500", "BullMQ", ["queues", "1 node: enqueue, batches of 500", "BullMQ, always"]],
     ["Jobs, one at a time", "BullMQ", ["queues", "1 node: process, concurrency 1", "BullMQ, always"]],
+    ["The same, on three nodes", "BullMQ", ["queues", "3 nodes: process, concurrency 1", "BullMQ, always"]],
     ["Jobs, 100 at a time", "BullMQ", ["queues", "1 node: process, concurrency 100", "BullMQ, always"]],
     ["The same, on three nodes", "BullMQ", ["queues", "3 nodes: process, concurrency 100", "BullMQ, always"]],
     ["The same, on one node and `everysec`", "BullMQ", [
@@ -86,6 +87,21 @@ export const SELECTIONS: Readonly<Record<string, Selection>> = {
     ["A fan-out of 10,000 results", "BullMQ", [
       "queues",
       "1 node: enqueue to result, fan-out",
+      "BullMQ, always",
+    ]],
+    ["Flows of 10 children, one at a time", "BullMQ", [
+      "queues",
+      "1 node: flows of 10 children, 1 in flight",
+      "BullMQ, always",
+    ]],
+    ["Flows of 10 children, 100 at a time", "BullMQ", [
+      "queues",
+      "1 node: flows of 10 children, 100 in flight",
+      "BullMQ, always",
+    ]],
+    ["Flows of 900 children, one at a time", "BullMQ", [
+      "queues",
+      "1 node: flows of 900 children, 1 in flight",
       "BullMQ, always",
     ]],
     ["Enqueues into 1,000 groups", "GroupMQ", [

@@ -23,6 +23,7 @@ const TARGETS: Readonly<Record<string, readonly Target[]>> = {
   "queues": [
     ["1 node: enqueue to result, 1 in flight", "/s", { ratio: 1, peer: "BullMQ, always" }],
     ["1 node: enqueue to result, 100 in flight", "/s", { ratio: 2, peer: "BullMQ, always" }],
+    ["1 node: flows of 10 children, 100 in flight", "/s", { ratio: 2, peer: "BullMQ, always" }],
   ],
 };
 

@@ -3,7 +3,15 @@
  *
  * @module
  */
-import { computeRatio, formatValue, median, type PartResult, type Row } from "./results.ts";
+import {
+  computeRatio,
+  findRatios,
+  formatRange,
+  formatValue,
+  median,
+  type PartResult,
+  type Row,
+} from "./results.ts";
 
 /** The side that has the time of drafty's fastest interface for a bulk operation, or one that etcd lacks. */
 export const FASTEST = "fastest interface";
@@ -18,7 +26,8 @@ export function tabulateWidth({ rows }: Pick<PartResult, "rows">): [head: string
     const time = formatValue(median(row, "drafty"), "");
     const peer = ["etcd", FASTEST].find((side) => row.runs[side]);
     if (peer === undefined) return time;
-    return `${time} (${Number(computeRatio(row, peer).toPrecision(2))}${peer === "etcd" ? "×" : "×†"})`;
+    const range = formatRange(findRatios(row, peer), (ratio) => `${Number(ratio.toPrecision(2))}`);
+    return `${time} (${range}${peer === "etcd" ? "" : "†"})`;
   };
   return [
     ["Milliseconds (× etcd's)", ...interfaces],
@@ -31,24 +40,38 @@ export function tabulateWidth({ rows }: Pick<PartResult, "rows">): [head: string
   ];
 }
 
-function listRatios({ rows }: PartResult, isSmall: boolean): number[] {
-  return rows.filter(({ detail = false, runs }) => detail === isSmall && runs.etcd).map((row) =>
-    computeRatio(row, "etcd")
-  );
+/** The rows of one size that are compared with etcd. */
+function listComparedRows({ rows }: PartResult, isSmall: boolean): Row[] {
+  return rows.filter(({ detail = false, runs }) => detail === isSmall && runs.drafty && runs.etcd);
 }
 
-/** The geometric mean of drafty's times divided by etcd's. */
-export function findWidthMean(part: PartResult, isSmall = false): number {
-  const ratios = listRatios(part, isSmall);
-  return Math.exp(ratios.reduce((sum, ratio) => sum + Math.log(ratio), 0) / ratios.length);
+/** For each round, the geometric mean of drafty's times divided by etcd's. */
+function findMeans(rows: readonly Row[]): number[] {
+  const roundCount = Math.max(0, ...rows.map(({ runs }) => runs.drafty!.length));
+  return Array.from({ length: roundCount }, (_, round) => {
+    // A row that lacks a round has only its medians to offer.
+    const ratios = rows.map((row) =>
+      row.runs.drafty!.length === roundCount && row.runs.etcd!.length === roundCount
+        ? findRatios(row, "etcd")[round]!
+        : computeRatio(row, "etcd")
+    );
+    return Math.exp(ratios.reduce((sum, ratio) => sum + Math.log(ratio), 0) / ratios.length);
+  });
+}
+
+/** The larger and the smaller size, in keys, with each round's geometric mean. */
+export function listWidthMeans(part: PartResult): { keyCount: number; means: number[] }[] {
+  return [false, true].map((isSmall) => listComparedRows(part, isSmall)).filter((rows) => rows.length > 0)
+    .map((rows) => ({ keyCount: parseInt(rows[0]!.name.split("; ")[2]!), means: findMeans(rows) }));
 }
 
 export function summarizeWidth(part: PartResult): string {
   const { rows } = part;
   const describe = (isSmall: boolean) => {
-    const ratios = listRatios(part, isSmall);
-    const slowCount = ratios.filter((ratio) => ratio > 2).length;
-    return `${findWidthMean(part, isSmall).toFixed(2)}, and ${slowCount} of ${ratios.length} are above 2`;
+    const compared = listComparedRows(part, isSmall);
+    const slowCount = compared.filter((row) => computeRatio(row, "etcd") > 2).length;
+    const range = formatRange(findMeans(compared), (mean) => mean.toFixed(2));
+    return `${range}, and ${slowCount} of ${compared.length} medians are above 2`;
   };
   const compared = rows.filter(({ detail, runs }) => !detail && runs[FASTEST]);
   const slowCount = compared.filter((row) => computeRatio(row, FASTEST) > 2).length;

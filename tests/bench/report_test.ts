@@ -1,4 +1,4 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import published from "../../bench/results/latest.json" with { type: "text" };
 import type { Metric } from "../../bench/suite/measurement.ts";
 import { formatForTerminal, renderFiles } from "../../bench/suite/report.ts";
@@ -6,8 +6,8 @@ import {
   addSample,
   describeRatios,
   findRatios,
-  formatComparison,
   type PartResult,
+  type Results,
   type Row,
 } from "../../bench/suite/results.ts";
 import { addTargets } from "../../bench/suite/targets.ts";
@@ -40,7 +40,7 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   add({ name: "Idle RSS", unit: "MB", target: { value: 80 } }, { drafty: [80], etcd: [20] });
   add({ name: "Results", unit: "/s", target: { ratio: 2, peer: "floor" } }, { drafty: [30], floor: [10] });
   addSample(native, { error: "etcd timed out" });
-  const template = ["highlights", "chart", "native", "etcd-api", "large"].map((name) =>
+  const template = ["highlights", "chart", "native", "etcd-api", "large", "provenance"].map((name) =>
     `<!-- bench:${name} -->old<!-- /bench -->`
   );
   const etcdApi: PartResult = {
@@ -59,25 +59,72 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
 
 Deno.test("a width cell is compared with etcd, else with the fastest interface, else with nothing", () => {
   const rows: Row[] = [
-    { name: "List; Library; 10 keys", unit: "ms", runs: { drafty: [30], etcd: [20], [FASTEST]: [10] } },
+    {
+      name: "List; Library; 10 keys",
+      unit: "ms",
+      runs: { drafty: [30, 40], etcd: [20, 20], [FASTEST]: [10, 10] },
+    },
     { name: "History; Library; 10 keys", unit: "ms", runs: { drafty: [30], [FASTEST]: [10] } },
     { name: "History; CLI; 10 keys", unit: "ms", runs: { drafty: [40] } },
   ];
-  assertEquals(tabulateWidth({ rows })[1], [["List", "30 (1.5×)", "–"], ["History", "30 (3×†)", "40"]]);
+  assertEquals(tabulateWidth({ rows })[1], [["List", "30 (1.5–2×)", "–"], ["History", "30 (3×†)", "40"]]);
+});
+
+const PART: PartResult = {
+  title: "",
+  date: "2000-01-01",
+  commit: "abc",
+  host: "Host",
+  method: "",
+  rows: [],
+  errors: [],
+};
+
+function renderBlocks(results: Results, ...names: string[]): string {
+  const template = names.map((name) => `<!-- bench:${name} --><!-- /bench -->`).join("\n");
+  return renderFiles(addTargets(results), () => template)["README.md"]!;
+}
+
+Deno.test("the highlights have the range of the geometric mean for both sizes", () => {
+  const rows: Row[] = [
+    { name: "Get; CLI; 1000 keys", unit: "ms", runs: { drafty: [1, 2], etcd: [1, 1] } },
+    { name: "Put; CLI; 1000 keys", unit: "ms", runs: { drafty: [4, 8], etcd: [1, 1] } },
+    { name: "Get; CLI; 10 keys", unit: "ms", detail: true, runs: { drafty: [5, 6], etcd: [1, 1] } },
+  ];
+  const text = renderBlocks({ width: { ...PART, rows } }, "highlights");
+  assertStringIncludes(text, "1,000 keys | – | etcd | 2.0–4.0× slower");
+  assertStringIncludes(text, "10 keys | – | etcd | 5.0–6.0× slower");
+});
+
+Deno.test("a page leaves out a row that has a target but no measurement", () => {
+  assertEquals(renderBlocks({ queues: PART }, "job-queues").match(/^\|/gm)?.length, 2);
+});
+
+Deno.test("a page has one stamp if the parts that it shows come from one build and host", () => {
+  const render = (queues: Partial<PartResult>) => {
+    const results = { zones: PART, queues: { ...PART, ...queues }, large: { ...PART, commit: "unshown" } };
+    const text = renderBlocks(results, "provenance", "zone-trips", "job-queues");
+    return text.match(/(Measured on|- `).* at commit `\w+`/g);
+  };
+  assertEquals(render({}), ["Measured on 2000-01-01 at commit `abc`"]);
+  assertEquals(render({ date: "2000-01-02" }), ["Measured on 2000-01-01 to 2000-01-02 at commit `abc`"]);
+  assertEquals(render({ commit: "def" }), [
+    "- `zones`: 2000-01-01 at commit `abc`",
+    "- `queues`: 2000-01-01 at commit `def`",
+  ]);
+  assertEquals(render({ host: "Other" })?.length, 2);
 });
 
 Deno.test("the direction of a comparison depends on the unit", () => {
   const compare = (unit: Metric["unit"]) =>
-    [50, 102, 200].map((value) =>
-      formatComparison({ name: "", unit, runs: { drafty: [value], etcd: [100] } })
-    );
-  assertEquals(compare("/s"), ["2.0× slower", "level", "2.0× faster"]);
-  assertEquals(compare("ms"), ["2.0× faster", "level", "2.0× slower"]);
-  assertEquals(compare("µs"), ["2.0× less", "level", "2.0× more"]);
-  assertEquals(compare("MB"), ["2.0× smaller", "level", "2.0× larger"]);
+    [50, 102, 200].map((value) => describeRatios([value / 100], unit));
+  assertEquals(compare("/s"), ["2.0× slower", "1.02× faster", "2.0× faster"]);
+  assertEquals(compare("ms"), ["2.0× faster", "1.02× slower", "2.0× slower"]);
+  assertEquals(compare("µs"), ["2.0× less", "1.02× more", "2.0× more"]);
+  assertEquals(compare("MB"), ["2.0× smaller", "1.02× larger", "2.0× larger"]);
 });
 
-Deno.test("a ratio that varies between rounds is given as a range", () => {
+Deno.test("a ratio is given as its range over the rounds", () => {
   const compare = (...drafty: number[]) =>
     describeRatios(
       findRatios({ name: "", unit: "/s", runs: { drafty, etcd: [100, 200, 100] } }, "etcd"),
@@ -85,8 +132,12 @@ Deno.test("a ratio that varies between rounds is given as a range", () => {
     );
   assertEquals(compare(140, 284, 138), "1.4× faster");
   assertEquals(compare(50, 160, 60), "1.3–2.0× slower");
-  assertEquals(compare(102, 340, 120), "1.0–1.7× faster");
-  assertEquals(compare(90, 280, 100), "level");
+  assertEquals(compare(102, 340, 120), "1.02–1.7× faster");
+  assertEquals(compare(90, 280, 100), "1.1× slower to 1.4× faster");
+  assertEquals(compare(300, 640, 310), "3.0–3.2× faster");
+  assertEquals(compare(100, 200, 100), "1.00×");
+  assertEquals(compare(400, 600), "2.0–6.0× faster"); // a round has failed
+  assertEquals(describeRatios([0.5, 3], "ms"), "3.0× slower to 2.0× faster");
 });
 
 Deno.test({
@@ -98,6 +149,9 @@ Deno.test({
     const words = (text: string) => text.replace(/-+/g, "-").trim().split(/\s+/);
     for (const [path, text] of Object.entries(renderFiles(addTargets(JSON.parse(published)), read))) {
       assertEquals(words(read(path)), words(text), `${path} is out of date; run deno task bench --render`);
+      if (path.startsWith("bench/") || !path.endsWith(".md")) continue;
+      const prose = text.replace(/<!-- bench:.*?<!-- \/bench -->/gs, "");
+      assertEquals(prose.match(/[\d.]+×/g), null, `${path} has a ratio that is not generated`);
     }
   },
 });
