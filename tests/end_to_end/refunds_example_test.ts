@@ -136,3 +136,9 @@ testOnProcesses("the program refunds an order, and exits", async () => {
     assertStringIncludes(output, "refunded order");
   });
 });
+
+Deno.test("the guide shows the example's handler", () => {
+  const guide = Deno.readTextFileSync(new URL("../../docs/guides/jobs.md", import.meta.url));
+  const excerpt = /^const first = [^`]+/m.exec(guide)?.[0] ?? "no excerpt";
+  assertStringIncludes(Deno.readTextFileSync(EXAMPLE).replaceAll(/^ +/gm, ""), excerpt);
+});
