@@ -10,6 +10,7 @@ import {
   printable,
   shareAcrossCopies,
 } from "../../packraft/mod.ts";
+import type { TupleKey } from "../encodings/mod.ts";
 
 /** The values of `ClientError.code`. */
 export type ClientErrorCode =
@@ -320,6 +321,8 @@ export class RejectedError extends ClientError {
   override readonly code = "rejected";
   /** Who is responsible for the error. */
   override readonly fault = "caller";
+  /** With the reason "outOfRange", the key of the sum. In a database, it is a tuple. */
+  declare readonly key?: string | Uint8Array | TupleKey;
 }
 
 /**

@@ -14,6 +14,8 @@ export {
   commitUpdate,
   EXPIRY_OPTIONS,
   type ExpiryOptions,
+  SUM_BOUNDS,
+  type SumBounds,
   versionToCheck,
 } from "./atomic_operation.ts";
 export { asPartlyDone, settleWrites } from "./partial_work.ts";

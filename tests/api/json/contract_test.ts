@@ -344,6 +344,16 @@ slowTest("the server and its OpenAPI document agree", async () => {
   await call(404, "POST /v1/touch/n?db=etcd&ttl=1h");
   assertEquals((await call(200, "POST /v1/increment/6e?db=etcd&key_encoding=hex&by=-2&ttl=1h")).value, "-2");
   await call(409, "POST /v1/increment/a");
+  assertEquals((await call(409, "POST /v1/increment/seats?by=-1&min=0&max=9")).key, "seats");
+  await call(400, "POST /v1/increment/seats?min=none");
+  const book = (bounds: object) => ({
+    json: { writes: [{ set: ["booking"], json: 1 }, { sum: ["seats", 7], u64: 2, ...bounds }] },
+  });
+  for (const bounds of [{ max: 1 }, { min: "3" }]) {
+    const { reason, key } = await call(409, "POST /v1/txn?db=hall", book(bounds));
+    assertEquals([reason, key], ["outOfRange", ["seats", 7]]);
+  }
+  assertEquals((await call(200, "POST /v1/txn?db=hall", book({ min: 2, max: "2" }))).sums, ["2"]);
   await call(200, "POST /v1/touch/6e?db=etcd&key_encoding=hex&ttl=1h");
   await call(412, "POST /v1/touch/a?ttl=1h", { headers: { "If-Match": first } });
   for (const action of ["touch", "increment"]) await call(422, `POST /v1/${action}/a?ttl=1h`, once);

@@ -24,7 +24,7 @@ interface Api {
   put(key: string, value: string): Promise<Json>;
   get(key: string, options?: Read): Promise<Json>;
   list(prefix: string, options?: Read): Promise<Json[]>;
-  increment(key: string, by: number): Promise<Json>;
+  increment(key: string, by: number, bounds?: { min?: number; max?: number }): Promise<Json>;
   touch(key: string, ttlMs: number): Promise<Json>;
   delete(key: string): Promise<Json>;
   deleteRange(range: { prefix: string } | { all: true }): Promise<Json>;
@@ -47,7 +47,7 @@ function createLibrary(db: Client): Api {
     put: (key, value) => db.put(key, value),
     get: (key, options) => db.get(key, options).then(toJson),
     list: (prefix, options) => Array.fromAsync(db.list({ prefix }, options), toJson),
-    increment: async (key, by) => ({ value: `${await db.increment(key, by)}` }),
+    increment: async (key, by, bounds) => ({ value: `${await db.increment(key, by, bounds)}` }),
     touch: (key, ttlMs) => db.touch(key, { ttlMs }).then((result) => result.ok ? result : undefined),
     delete: (key) => db.delete(key),
     deleteRange: async (range) => ({ deleted: await db.deleteRange(range) }),
@@ -78,7 +78,7 @@ function createCli(server: string, db: string | undefined): Api {
     put: (key, value) => call(["put", key, value]),
     get: (key, options) => call(["get", key], options),
     list: (prefix, options) => call(prefix ? ["list", prefix] : ["data"], options),
-    increment: (key, by) => call(["increment", key, `${by}`]),
+    increment: (key, by, bounds) => call(["increment", key, `${by}`], bounds),
     touch: (key, ttlMs) => call(["touch", key], { ttl: `${ttlMs}ms` }),
     delete: (key) => call(["delete", key]),
     deleteRange: (range) => call(["delete"], range),
@@ -105,7 +105,7 @@ function createHttp(cluster: HttpCluster, db?: string, node = 1): Api {
     put: (key, value) => call("PUT", `kv/${key}`, {}, value),
     get: (key, options) => call("GET", `kv/${key}`, { ...options, format: "entry" }),
     list: async (prefix, options) => (await call("GET", "kv", { ...options, prefix })).entries,
-    increment: (key, by) => call("POST", `increment/${key}`, { by }),
+    increment: (key, by, bounds) => call("POST", `increment/${key}`, { by, ...bounds }),
     touch: (key, ttlMs) => call("POST", `touch/${key}`, { ttl: `${ttlMs}ms` }),
     delete: (key) => call("DELETE", `kv/${key}`),
     deleteRange: (range) => call("DELETE", "kv", range),
@@ -169,6 +169,9 @@ async function exercise(api: Api, isNamed: boolean, revision: number | undefined
   const touched = await api.get(key);
   assertEquals([touched.value, touched.version, Math.ceil(touched.ttl_ms / 300_000)], ["b", version, 2]);
   assertEquals([(await api.increment("n", 5)).value, (await api.increment("n", -7)).value], ["5", "-2"]);
+  await assertRejects(() => api.increment("n", -1, { min: -2 }), Error, "at least -2");
+  await assertRejects(() => api.increment("n", 3, { max: 0 }), Error, "at most 0");
+  assertEquals((await api.increment("n", 2, { min: 0, max: 0 })).value, "0");
   await api.put("other", "x");
   await api.delete("other");
   await assertRejects(() => api.deleteRange({ prefix: "" }), Error, "prefix");

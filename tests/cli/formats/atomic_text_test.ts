@@ -18,12 +18,12 @@ set stock 41
   set orders/7 "one chair" --ttl 60s
 delete cart
 delete --prefix drafts/
-sum sold 1
+sum sold 1 --min -5 --max 9
 `;
 const JSON_TEXT = `{
   "checks": [{"key": "stock", "version": "${VERSION}"}, {"key": "orders/7", "version": null}],
   "writes": [{"set": "stock", "value": "41"}, {"set": "orders/7", "value": "one chair", "ttl_ms": 60000},
-    {"delete": "cart"}, {"delete_prefix": "drafts/"}, {"sum": "sold", "u64": "1"}]
+    {"delete": "cart"}, {"delete_prefix": "drafts/"}, {"sum": "sold", "u64": "1", "min": -5, "max": "9"}]
 }`;
 
 async function assertInvalid(text: string, options = NO_OPTIONS): Promise<void> {
@@ -71,6 +71,8 @@ Deno.test("an invalid line is rejected with its line number and the expected syn
     "delete a --ttl 5s",
     "check a 7",
     "min a -1",
+    "min a 1 --max 2",
+    "sum a 1 --min none",
     'set "a',
     '{"writes":[{"put":"a"}]}',
     '{"checks":[{"key":"a"}]}',
@@ -89,6 +91,8 @@ Deno.test("JSON with ignored, conflicting or imprecise fields is rejected", asyn
     '{"writes":[{"delete":"a","version":null}]}',
     '{"writes":[{"sum":"a","u64":"1","ttl_ms":5}]}',
     '{"writes":[{"sum":"a","u64":9007199254740993}]}',
+    '{"writes":[{"sum":"a","u64":1,"max":9007199254740993}]}',
+    '{"writes":[{"min":"a","u64":1,"max":2}]}',
     '{"writes":[{"set":"a","u64":9007199254740993}]}',
     '{"writes":[null]}',
     '{"checks":[null]}',

@@ -15,6 +15,7 @@ import {
   RequestError,
   RpcCalls,
   RpcClient,
+  type SumBounds,
   TimeoutError,
 } from "../../../src/client/mod.ts";
 import { slowVirtualTest, VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
@@ -306,6 +307,81 @@ virtualTest("overflow and non-integers are rejected without effect", async (clie
       reason,
     );
     assertEquals((await client.get("n"))?.text, `${value}`);
+  }
+});
+
+virtualTest("100 buyers of one item get it once, without a conflict", async (client) => {
+  await client.put("stock", "1");
+  const results = await Promise.allSettled(
+    Array.from(
+      { length: 100 },
+      (_, buyer) =>
+        client.atomic().set(`orders/${buyer}`, "chair").sum("sold", 1n).sum("stock", -1n, { min: 0n })
+          .commit(),
+    ),
+  );
+  const errors = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
+  assertEquals(
+    errors.map(({ name, reason, key }) => [name, reason, key]),
+    Array(99).fill(["RejectedError", "outOfRange", "stock"]),
+  );
+  assertEquals(
+    [
+      (await client.get("stock"))?.text,
+      (await client.get("sold"))?.data,
+      await client.count({ prefix: "orders/" }),
+    ],
+    ["0", 1n, 1],
+  );
+});
+
+virtualTest(
+  "bounds are inclusive, and hold for every kind of counter and for a missing key",
+  async (client) => {
+    const db = client.database();
+    const adders = [
+      (by: number, bounds: SumBounds) => db.increment(["n"], by, bounds),
+      (by: number, bounds: SumBounds) => db.increment(["n"], BigInt(by), bounds),
+      (by: number, bounds: SumBounds) => db.atomic().sum(["n"], BigInt(by), bounds).commit(),
+    ];
+    for (const add of adders) {
+      for (const stored of [undefined, new TextEncoder().encode("0"), 0, 0n, new KvU64(0n)]) {
+        for (
+          const [by, within, beyond] of [
+            [2, { max: 2 }, { max: 1n }],
+            [-2, { min: -2n }, { min: -1 }],
+          ] as const
+        ) {
+          await (stored === undefined ? db.delete(["n"]) : db.put(["n"], stored));
+          const before = await db.get(["n"]);
+          const { reason, key } = await assertRejects(() => add(by, beyond), RejectedError);
+          assertEquals([reason, key, await db.get(["n"])], ["outOfRange", ["n"], before]);
+          await add(by, within);
+          assertEquals(await db.increment(["n"], 0), by);
+        }
+      }
+    }
+  },
+);
+
+virtualTest("a bound cannot widen a number's range, and an invalid one is refused", async (client) => {
+  for (const sign of [1, -1]) {
+    await client.put("n", `${sign * Number.MAX_SAFE_INTEGER}`);
+    await assertRejects(
+      () => client.increment("n", sign, { min: -(2n ** 60n), max: 2n ** 60n }),
+      RejectedError,
+    );
+  }
+  for (const bounds of [
+    { min: 0.5 },
+    { max: "1" },
+    { max: null },
+    { min: 2n ** 64n },
+    { min: 2, max: 1n },
+    { low: 0 },
+  ]) {
+    await assertRejects(() => client.increment("n", 1, bounds as SumBounds), RequestError);
+    assertThrows(() => client.atomic().sum("n", 1n, bounds as SumBounds), RequestError);
   }
 });
 

@@ -5,7 +5,7 @@
  */
 import { MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
 import type { CommitResult } from "../../../client/mod.ts";
-import { keyToJson, type ParsedKey, parseIncrement } from "../../../formats/mod.ts";
+import { keyToJson, parseBounds, type ParsedKey, parseIncrement } from "../../../formats/mod.ts";
 import { AYE } from "../../../observability/log/courteous_replies.ts";
 import { flag, option } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
@@ -139,22 +139,25 @@ const increment = defineClientCommand({
   summary: "add to a counter and print its new value",
   parameters: ["K", "[AMOUNT]"],
   takesData: true,
-  options: { ttl: TTL, ...WRITE_OPTIONS },
+  options: {
+    min: option("N", "exit with code 1 if the result would be lower"),
+    max: option("N", "exit with code 1 if the result would be higher"),
+    ttl: TTL,
+    ...WRITE_OPTIONS,
+  },
   details:
     `AMOUNT defaults to 1 and may be negative. A missing key counts as 0. --ttl applies only if the key has no
 expiry. Overflow or a value that is not an integer is an error, and changes nothing.`,
-  examples: ["drafty increment hits --ttl 60s", "drafty increment seats -2"],
+  examples: ["drafty increment hits --ttl 60s", "drafty increment seats -2 --min 0"],
   async run(context) {
     const { args, words: [word = "", amount = "1"] } = context;
     const { database, bytes } = parseKey(args, word);
     const store = openDatabase(context, database);
     const by = parseIncrement(database, amount);
-    const expiry = {
-      ttlMs: args.ttl,
-    };
+    const options = { ...parseBounds((name) => args[name]), ttlMs: args.ttl };
     // `by` is a number or a bigint, and no overload of `increment` accepts that union. The cast is harmless,
     // because the result is printed the same way for both types.
-    const value = await store.increment(bytes, by as bigint, expiry);
+    const value = await store.increment(bytes, by as bigint, options);
     return { json: { ok: true, value: `${value}` }, text: `${value}\n` };
   },
 });
