@@ -10,7 +10,6 @@ import type { StartLimits } from "./limits.ts";
 import { isPending } from "./outcomes.ts";
 import type { State } from "./space.ts";
 import type { StoredQueue } from "./stored_queue.ts";
-import { isSuspect } from "./subqueues.ts";
 import { readAfter } from "./waits.ts";
 
 type Reason = Pick<WaitReport, "reason"> & Partial<WaitReport>;
@@ -54,7 +53,11 @@ function explainReady(queue: StoredQueue, location: MessageLocation): Reason {
   }
   const limit = holds.findLast((hold) => hold !== undefined);
   if (limit !== undefined) return limit;
-  if (isSuspect(queue.readDeliveries(location))) return { reason: "suspect" };
+  // A message stays among the suspects if its lapses are withdrawn while it is ready.
+  const isSuspect = controls && location.section === "subqueued"
+    ? queue.findSubqueues(controls.tenant).isReadySuspect(controls, location.id)
+    : location.section === "suspect";
+  if (isSuspect) return { reason: "suspect" };
   return { reason: queue.wakeups.hasConsumers ? "turn" : "worker" };
 }
 
