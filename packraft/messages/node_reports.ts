@@ -209,6 +209,8 @@ export const STATUS_NUMBER_IDS = {
   pausedTenants: 9,
   throttledTenants: 10,
   fullTenants: 11,
+  /** The number of queues whose workers run one job at a time because of suspects, up to 200. */
+  isolatingQueues: 12,
 } as const;
 
 /** The values of the status number `question`, by position. */

@@ -502,3 +502,33 @@ testOnProcesses(
     }
   },
 );
+
+testOnProcesses("the CLI says what a job waits for, and when suspects hold up the workers", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const thumbs = client.queue("thumbs");
+  const claim = (ttlMs: number) =>
+    cluster.fetch(1, "/v1/queues/thumbs/claim", {
+      method: "POST",
+      headers: { "x-requested-with": "drafty" },
+      body: JSON.stringify({ ttl_ms: ttlMs }),
+    }).then((response) => response.json());
+  let transcript = "";
+  const show = async (...lines: string[]) => {
+    for (const line of lines) {
+      const { out, err } = await runWith({}, ...line.split(" "), ...serverOptions(cluster));
+      const shown = line === "explain" ? out.match(/^.*suspects.*$/gim)?.join("\n") ?? "" : out + err;
+      transcript += `${normalize(`$ drafty ${line}\n${shown}`.replaceAll(/ [\d.]+ m?s\b/g, " N"))}\n\n`;
+    }
+  };
+  const suspect = await thumbs.enqueue("huge.png", { outcome: { key: "thumbs/1", ttlMs: 60_000 } });
+  const parent = await thumbs.enqueue("album", { after: { keys: ["thumbs/1"], timeoutMs: 3_600_000 } });
+  // Each claim waits for the previous one to lapse. After four lapses, a suspect runs alone for ten minutes.
+  for (const ttlMs of [100, 100, 100, 100, 3_600_000]) await claim(ttlMs);
+  const held = await thumbs.enqueue("small.png");
+  await show(`queue get thumbs ${suspect.id}`, `queue get thumbs ${parent.id}`, "queue stats", "explain");
+  await thumbs.pause({ forMs: 3_600_000 });
+  await show(`queue get thumbs ${held.id}`, "explain");
+  golden("waits", transcript);
+});

@@ -169,6 +169,7 @@ function explainFailedMessages({ failedMessages = 0 }: NodeReport): string[] {
 function explainHeldQueues(leader: NodeReport): string[] {
   const paused = findStatusNumber(leader, STATUS_NUMBER_IDS.pausedQueues);
   const blocked = findStatusNumber(leader, STATUS_NUMBER_IDS.blockedGroups);
+  const isolating = findStatusNumber(leader, STATUS_NUMBER_IDS.isolatingQueues);
   return [
     paused &&
     `${
@@ -178,6 +179,9 @@ function explainHeldQueues(leader: NodeReport): string[] {
     `${
       formatCount(blocked, "group of jobs is", "groups of jobs are")
     } blocked by a failed job: drafty queue groups QUEUE --blocked shows which`,
+    isolating &&
+    `in ${formatCount(isolating, "queue")}, suspects (jobs whose claims keep lapsing) make workers run ` +
+      "one job at a time: drafty queue stats shows where",
   ].filter((sentence) => typeof sentence === "string");
 }
 

@@ -82,7 +82,7 @@ Deno.test("a freshly started node reports its initial state and no leader", () =
     traffic: [],
     rates: [],
     events: [],
-    numbers: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].map((id) => ({ id, value: 0 })),
+    numbers: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12].map((id) => ({ id, value: 0 })),
   });
 });
 
