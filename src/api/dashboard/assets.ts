@@ -22,6 +22,7 @@ import KEYS from "./assets/keys.js" with { type: "text" };
 import LOGS from "./assets/logs.js" with { type: "text" };
 import MAIN from "./assets/main.js" with { type: "text" };
 import NODES from "./assets/nodes.js" with { type: "text" };
+import OUTCOMES from "./assets/outcomes.js" with { type: "text" };
 import OVERVIEW from "./assets/overview.js" with { type: "text" };
 import QUEUE_CONTROLS from "./assets/queue_controls.js" with { type: "text" };
 import QUEUE_EDITOR from "./assets/queue_editor.js" with { type: "text" };
@@ -48,6 +49,7 @@ export const ASSETS = createSite({
   "logs.js": LOGS,
   "main.js": MAIN,
   "nodes.js": NODES,
+  "outcomes.js": OUTCOMES,
   "overview.js": OVERVIEW,
   "queue_controls.js": QUEUE_CONTROLS,
   "queue_editor.js": QUEUE_EDITOR,

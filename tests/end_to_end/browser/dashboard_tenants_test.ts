@@ -73,11 +73,6 @@ queueTest(
     await open("state=failed");
     await press(page, "Edit");
     await editor.fill('"mine"');
-    // This is a node's response during a rolling upgrade.
-    const json = { error: "upgrade the nodes first", reason: "levelTooLow", outcome: "not_done" };
-    await page.route(/update/, (route) => route.fulfill({ status: 409, json }), { times: 1 });
-    await press(dialog, "Save");
-    await dialog.getByText("save again once all are upgraded").waitFor();
     // The other change commits while the save is on its way.
     await page.route(/update/, (route) => queue.update(id, "theirs").then(() => route.continue()), {
       times: 1,
@@ -130,6 +125,11 @@ queueTest("the page names the true reason why jobs wait", async (page, queue, op
   await queue.pause({ forMs: 3_600_000 });
   await see(page, /Held back: the whole queue is paused until .*\d:\d\d/);
   await checkScreens(page, "tenant-of-paused-queue");
+  await page.locator(".id a").last().press("Enter");
+  await see(
+    page,
+    /This job is ready. It waits because its queue is paused for a time. The pause ends at .*\d:\d\d/,
+  );
 });
 
 queueTest("the largest and the paused tenants are listed, and a mistyped one is not mistaken", async (

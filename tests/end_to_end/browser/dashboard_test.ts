@@ -1,9 +1,10 @@
 /** Drives the dashboard of a real cluster with tokens in a browser. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { connect } from "../../../src/client/mod.ts";
+import type { Page } from "playwright-core";
+import { type Client, connect } from "../../../src/client/mod.ts";
 import { ApiCluster, TOKENS } from "../../support/api/api_cluster.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
-import { browserTest, checkScreens } from "./browser.ts";
+import { assertAccessible, browserTest, checkScreens } from "./browser.ts";
 import { confirm, follow, openDashboard, press, signIn, waitForText } from "./dashboard_page.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
@@ -459,7 +460,91 @@ browserTest("a failed job is found with its error, retried and purged in the das
   await press(page, "Purge");
   await confirm(page, "Purge");
   await waitForText(page, "Queue shop/mail", "No delayed jobs");
+  await visitOutcomes(page, client, cluster);
 });
+
+/** Goes from jobs to their outcomes and back, as the token that can read only the prefix "shop/". */
+async function visitOutcomes(page: Page, client: Client, cluster: ApiCluster): Promise<void> {
+  const outcome = (key: string) => ({ outcome: { key, ttlMs: 600_000 } });
+  const open = (hash: string) => page.evaluate(`location.hash = "#/${hash}"`);
+  const seeJob = (text: string | RegExp) => waitForText(page, "Queue shop/steps", text);
+  const seeKey = (text: string) => waitForText(page, "Selected key", text);
+  const listLinks = () => page.locator(".job a").allInnerTexts();
+  const post = (action: string, json: object) =>
+    cluster.json(`POST /v1/queues/shop%2Fsteps/${action}`, { json });
+  const settle = async (action: string, json: object) =>
+    post(action, { receipt: (await post("claim", {})).message.receipt, ...json });
+  const steps = client.queue("shop/steps");
+  const child = await steps.enqueue("child", outcome("shop/runs/1"));
+  await client.queue("bank").enqueue("hidden", outcome("bank/runs/1"));
+  await client.queue("bank").enqueue("hidden", outcome("shop/runs/2"));
+  const after = { keys: ["shop/runs/1", "shop/runs/2", "bank/runs/1"], timeoutMs: 3_600_000 };
+  const parent = await steps.enqueue("parent", { after, ...outcome("bank/runs/2") });
+
+  await open(`queues?name=shop/steps&id=${parent.id}`);
+  await seeJob("This job is delayed. It waits for 3 pending outcomes");
+  assertEquals(await listLinks(), ["shop/runs/1", "shop/runs/2"]);
+  await checkScreens(page, "waiting-job");
+  await follow(page, "shop/runs/2");
+  await seeKey('"bank"');
+  assertEquals(await listLinks(), []);
+  await page.goBack();
+  await follow(page, "shop/runs/1");
+  await seeKey(`This is the pending outcome of job ${child.id} of queue shop/steps.`);
+  await checkScreens(page, "pending-outcome");
+  await press(page, "Delete");
+  await page.getByRole("dialog").getByText("not cancelled, but it will record nothing").waitFor();
+  await confirm(page, "Cancel");
+  await follow(page, `job ${child.id}`);
+  await seeJob(/It waits for a worker.*Outcome key\s*shop\/runs\/1\s*Lapsed claims\s*0/);
+  await settle("acknowledge", { result: { total: 42 } });
+  await seeJob(/with the outcome completed.*"total": 42/s);
+  await checkScreens(page, "ended-job");
+  await follow(page, "shop/runs/1");
+  await seeKey('"total": 42');
+  assertEquals(await listLinks(), []);
+
+  const failed = await steps.enqueue("first", outcome("shop/runs/3"));
+  await settle("fail", { retry: false });
+  await open("keys?prefix=shop/runs/&key=shop/runs/3");
+  await follow(page, `job ${failed.id}`);
+  await seeJob("This job is failed");
+  const reading = page.waitForResponse(/v1\/kv\//);
+  await press(page, "Retry");
+  await (await reading).finished();
+  await assertAccessible(page, "retry");
+  assertEquals(await page.getByText("No result will be recorded").count(), 0);
+  const second = await steps.enqueue("second", outcome("shop/runs/3"));
+  await page.getByRole("dialog").getByText(`job ${second.id} has taken it`).waitFor();
+  await checkScreens(page, "retry-without-outcome");
+  await client.delete("shop/runs/3");
+  await page.getByRole("dialog").getByText(/No result will be recorded.*deleted/).waitFor();
+  await confirm(page, "Cancel");
+  await steps.enqueue("third", outcome("shop/runs/3"));
+  await press(page, "Delete");
+  await page.getByRole("dialog").getByText("stays failed").waitFor();
+  await confirm(page, "Delete");
+  // The key has another job's outcome.
+  await seeJob("Not found");
+
+  // In a database, the links have tuples. This job hands its key on.
+  await press(page, "Sign out");
+  await signIn(page, "admin-token");
+  const bank = client.database("bank");
+  const first = await bank.queue("steps").enqueue("first", { outcome: { key: ["runs", 7], ttlMs: 600_000 } });
+  await open(`queues?db=bank&name=steps&id=${first.id}`);
+  await follow(page, '["runs",7]');
+  await follow(page, `job ${first.id}`);
+  await page.getByText("This job is ready").waitFor();
+  const stop = new AbortController();
+  await bank.queue("steps").listen(async (_, job) => {
+    await bank.atomic().enqueue("next", "second", { outcome: { key: ["runs", 7], ttlMs: 600_000 } }).complete(
+      job,
+    ).commit();
+    stop.abort();
+  }, { signal: stop.signal });
+  await waitForText(page, "Queue steps in database bank", /A later job has its outcome key.*of queue next/);
+}
 
 browserTest(
   "a queue is paused and configured, and a blocked group found and purged, in the dashboard",

@@ -9,20 +9,20 @@ import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError, request } from "./api.js";
 import { withDatabase } from "./format.js";
 import {
+  findFolder,
   formatDatabase,
   formatKey,
   formatKeyPath,
   formatLink,
   hasPlainKeys,
   isMisleadingName,
-  listPrefixes,
   parseKey,
   parseNewKey,
   startNewKey,
-  startsWith,
   toParameter,
   tryParseJson,
 } from "./key_format.js";
+import { deletionNotice } from "./outcomes.js";
 import { computeTtlMs, formatExpiry, readEntry, toEditable, toUpload, Value, VALUE_TYPES } from "./values.js";
 import { ActionDialog, field } from "./widgets.js";
 /** @import { Entry, Key } from "../api_types.ts" */
@@ -132,7 +132,7 @@ function useJsonWarning(current) {
 /** @param {{ app: App, db: string, entry: Entry }} props */
 export function DeleteDialog({ app, db, entry }) {
   const { key } = entry;
-  const { commit, notice } = useConditionalWrite(entry);
+  const { commit, notice, current } = useConditionalWrite(entry);
   const run = async () => {
     const outcome = await commit(db, key, null);
     if (outcome === "missing") return `Nothing was deleted: ${formatKey(key)} was already gone.`;
@@ -148,6 +148,7 @@ export function DeleteDialog({ app, db, entry }) {
       destructive: true,
     },
     h("p", null, "The key is deleted on all nodes. Only history or a backup can bring it back."),
+    deletionNotice(current),
     notice,
   );
 }
@@ -321,7 +322,7 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
     if (isLossy && !isUnedited) throw new Error(`this value ${LOSSY}; edit it from a JavaScript program`);
     const value = isUnedited ? toUpload(entry) : VALUE_TYPES[type](text, db);
     if (await commit(db, key, { ...value, ...expiry }, keyInUrl) !== "done") return undefined;
-    if (!entry) location.hash = formatLink({ db, key, prefix: findFolder(app, db, key) });
+    if (!entry) location.hash = formatLink({ db, key, prefix: findFolder(app.identity, db, key) });
     return `Saved ${formatKey(key)}.`;
   };
   const onType = (/** @type {Event} */ event) => setType(/** @type {typeof type} */ (readInput(event)));
@@ -363,16 +364,4 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
     json.warning,
     notice,
   );
-}
-
-/**
- * The key's folder, or the token's scope if that is narrower.
- * @param {App} app
- * @param {string} db
- * @param {Key} key
- */
-function findFolder({ identity }, db, key) {
-  const folder = listPrefixes(key).at(-2) ?? parseKey(db, "");
-  const scope = identity.scopes?.find((scope) => (scope.db ?? "") === db && startsWith(key, scope.prefix));
-  return scope && !startsWith(folder, scope.prefix) ? scope.prefix : folder;
 }

@@ -9,6 +9,7 @@ import { request, useLiveData } from "./api.js";
 import { DeleteDialog, Editor, RestoreDialog } from "./editor.js";
 import { timeOfDay } from "./format.js";
 import { formatKey, formatKeyPath, formatLink, toParameter } from "./key_format.js";
+import { jobLine } from "./outcomes.js";
 import { formatExpiry, readEntry, readWithinHistory, Value } from "./values.js";
 import { button, loadingState, placeholder } from "./widgets.js";
 /** @import { Entry, Key } from "../api_types.ts" */
@@ -80,7 +81,7 @@ export function KeyDetails({ app, route, canWrite }) {
     ),
     loadingState(app, result),
     entry === null && placeholder(formatAbsence(revision, readRevision)),
-    entry && [metadata(entry, result.loadedMs, !revision), h(Value, { entry })],
+    entry && [metadata(entry, result.loadedMs, !revision), jobLine(app, db, entry), h(Value, { entry })],
     history[0]?.entries[0] && historyList(route, history, viewed),
   );
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { withQuery } from "./api.js";
-/** @import { Key } from "../api_types.ts" */
+/** @import { Identity, Key } from "../api_types.ts" */
 
 /**
  * @typedef {{ db: string, prefix: Key, key?: Key, search?: string, cursor?: string, revision?: number }}
@@ -151,6 +151,21 @@ export function startsWith(key, prefix) {
   if (!Array.isArray(prefix)) return !Array.isArray(key) && toHex(key).startsWith(toHex(prefix));
   return prefix.length === 0 ||
     Array.isArray(key) && formatKey(key.slice(0, prefix.length)) === formatKey(prefix);
+}
+
+/** Whether a token's scopes cover a key. @param {Identity} identity @param {{ db: string, key: Key }} subject */
+export function mayRead({ scopes }, { db, key }) {
+  return scopes?.some((scope) => (scope.db ?? "") === db && startsWith(key, scope.prefix)) ?? true;
+}
+
+/**
+ * The key's folder, or the token's scope if that is narrower.
+ * @param {Identity} identity @param {string} db @param {Key} key
+ */
+export function findFolder({ scopes }, db, key) {
+  const folder = listPrefixes(key).at(-2) ?? parseKey(db, "");
+  const scope = scopes?.find((scope) => (scope.db ?? "") === db && startsWith(key, scope.prefix));
+  return scope && !startsWith(folder, scope.prefix) ? scope.prefix : folder;
 }
 
 /** The part of a key after a prefix, for display. @param {Key} key @param {Key} prefix */

@@ -32,6 +32,7 @@ const MAX_COUNT = 1_000_000_000;
 const MAX_WINDOW_SECONDS = 31_622_400;
 const MAX_RETENTION_DAYS = 36_525;
 const MAX_PAUSE_MINUTES = 527_040;
+const ISOLATION = "suspects make workers run one job at a time";
 
 /** @param {QueueName} queue */
 export function formatName({ db, name }) {
@@ -46,6 +47,11 @@ export function formatTarget(queue) {
 /** @param {QueueName} queue @param {State | "groups" | "tenants"} [state] @param {string} [cursor] */
 export function linkTo({ db, name, tenant, group }, state, cursor) {
   return withQuery("#/queues", { db, name, tenant, group, state, cursor });
+}
+
+/** @param {QueueName} queue @param {string | undefined} id */
+export function linkToJob({ db, name }, id) {
+  return withQuery("#/queues", { db, name, id });
 }
 
 /** The key that a token's scope must cover to reach the queue. @param {QueueName} queue */
@@ -88,6 +94,7 @@ export function formatHolds(stats) {
     formatPause(stats),
     is_at_limit && ready > 0 && (is_full === undefined ? "at its limit" : "throttled"),
     is_full && "full",
+    stats.is_isolating_suspects && ISOLATION,
     waiting > 0 && hasBusyGroup && pluralize(waiting, "job behind its group", "jobs behind their group"),
     blocked_groups > 0 && pluralize(blocked_groups, "blocked group", "blocked groups"),
     tenants(stats.paused_tenants, "paused"),
@@ -104,6 +111,7 @@ function formatPause({ is_paused, paused_until }) {
 /** Names what holds back a tenant along with its whole queue. @param {Stats} tenant @param {Stats} whole */
 function formatQueueHold({ ready }, whole) {
   if (whole.is_paused) return `the whole queue is ${formatPause(whole)}`;
+  if (whole.is_isolating_suspects) return ISOLATION;
   return whole.is_at_limit && ready > 0 && "the whole queue is at its limit";
 }
 

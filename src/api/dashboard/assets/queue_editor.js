@@ -14,8 +14,6 @@ import { ActionDialog } from "./widgets.js";
 /** @import { App } from "./widgets.js" */
 
 const SAVED = "The message is saved.";
-const UPGRADE_PENDING = "nothing was saved, because some nodes are too old to check for a conflict; " +
-  "save again once all are upgraded, or use drafty queue update, which does not check";
 
 /**
  * @param {QueueName} queue @param {string} id
@@ -80,9 +78,7 @@ function MessageEditor({ app, queue, job }) {
       await request(apiPath(queue, "update"), { method: "POST", body });
       return SAVED;
     } catch (error) {
-      if (!(error instanceof ApiError)) throw error;
-      if (error.reason === "levelTooLow") throw new Error(UPGRADE_PENDING);
-      if (error.status !== 412) throw error;
+      if (!(error instanceof ApiError) || error.status !== 412) throw error;
     }
     const current = await loadJob(queue, id);
     if (current === null) throw new Error("the job has been completed, cancelled or dropped");

@@ -21,6 +21,7 @@ import {
   table,
 } from "./widgets.js";
 import { Chart } from "./charts.js";
+import { EndedJob, jobDetails, LostOutcomeNotice } from "./outcomes.js";
 import {
   apiPath,
   countJobs,
@@ -31,6 +32,7 @@ import {
   groupTable,
   LABELS,
   linkTo,
+  linkToJob,
   MAX_LISTED_ROWS,
   post,
   purgeButton,
@@ -79,11 +81,6 @@ export function Queues(app) {
   const kind = app.query.get("state");
   if (kind === "groups" || kind === "tenants") return h(Subdivisions, { ...app, kind });
   return h(app.query.has("id") ? Lookup : Jobs, app);
-}
-
-/** @param {QueueName} queue @param {string | undefined} id */
-function linkToJob({ db, name }, id) {
-  return withQuery("#/queues", { db, name, id });
 }
 
 /**
@@ -233,7 +230,7 @@ function QueueList(app) {
 function unattendedNotice({ paused }, queue, shown = queue) {
   const { backlog_age_ms, claimed, completed, failed_attempts } = queue;
   const isHeld = queue.is_at_limit || shown.is_paused || shown.is_at_limit || shown.waiting === shown.ready;
-  if (paused || backlog_age_ms === null || isHeld) return null;
+  if (paused || backlog_age_ms === null || isHeld || queue.is_isolating_suspects) return null;
   const text = claimed === 0
     ? "No worker is taking the ready jobs."
     : "No worker is free for the ready jobs.";
@@ -293,8 +290,8 @@ function Lookup(app) {
     `Queue ${formatName(queue)}`,
     jobSearch(queue, id),
     loadingState(app, result),
-    job === null && placeholder("Not found: the job is completed, cancelled, dropped or unknown."),
-    job && h("p", { role: "status" }, "This job is ", h("strong", null, job.state), "."),
+    job === null && h(EndedJob, { app, queue, id }),
+    job && jobDetails(app, queue, job),
     job && jobTable(app, queue, settings, job.state, [job]),
     h("div", { class: "toolbar" }, h("a", { href: linkTo(queue, job?.state) }, "Back to the queue")),
   );
@@ -564,21 +561,31 @@ function jobTable(app, queue, settings, state, jobs) {
     [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
     "Last error": ({ error }) => error === null ? "–" : foldedError(error),
     Actions: app.identity.role !== "read" && (({ id, tenant, group }) => [
-      state === "failed" && actionButton(app, {
-        label: "Retry",
-        title: `Retry ${describe(id)}?`,
-        run: () => post(queue, "retry", { id }).then(() => "The job is ready again."),
-      }, "It becomes ready, with all its attempts."),
+      state === "failed" && actionButton(
+        app,
+        {
+          label: "Retry",
+          title: `Retry ${describe(id)}?`,
+          run: () => post(queue, "retry", { id }).then(() => "The job is ready again."),
+        },
+        "It becomes ready, with all its attempts.",
+        h(LostOutcomeNotice, { app, queue, id }),
+      ),
       state !== "claimed" &&
       button(
         "Edit",
         () => editMessage(app, queue, id).catch(({ message }) => app.notify(`Failed: ${message}`)),
       ),
-      state === "delayed" && actionButton(app, {
-        label: "Run now",
-        title: `Run ${describe(id)} now?`,
-        run: () => post(queue, "retry", { id }).then(() => "The job is ready."),
-      }, "It stops waiting, and keeps its attempts and last error."),
+      state === "delayed" && actionButton(
+        app,
+        {
+          label: "Run now",
+          title: `Run ${describe(id)} now?`,
+          run: () => post(queue, "retry", { id }).then(() => "The job is ready."),
+        },
+        "It stops waiting, and keeps its attempts and last error.",
+        h(LostOutcomeNotice, { app, queue, id }),
+      ),
       actionButton(
         app,
         {
@@ -587,8 +594,9 @@ function jobTable(app, queue, settings, state, jobs) {
           destructive: true,
           run: () => post(queue, "cancel", { id }).then(() => "The job was deleted."),
         },
-        "This cancels the job, and cannot be undone." +
-          (state === "failed" ? "" : " A running handler may keep working until it notices."),
+        state === "failed"
+          ? "This cannot be undone. If the job has an outcome, that stays failed."
+          : "This cancels the job, and cannot be undone. A running handler may keep working until it notices.",
         group !== null && blocksGroup(settings, state) &&
           unblockingNotice(`group ${group}${tenant === null ? "" : ` of tenant ${tenant}`}`),
       ),

@@ -6,7 +6,7 @@
 import { createContext, h } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "./api.js";
-import { startsWith } from "./key_format.js";
+import { mayRead } from "./key_format.js";
 /** @import { ComponentChildren } from "preact" */
 /** @import { Identity, Key, Overview } from "../api_types.ts" */
 
@@ -212,10 +212,11 @@ export function ActionDialog({ app, title, label, destructive, subject, run, chi
  * Whether a token may see a dialog that `opener` has opened. A token's name can be reused with other rights.
  * @param {Identity} identity @param {Identity} opener @param {Action["subject"]} subject
  */
-function mayReopen({ role, scopes }, opener, subject) {
+function mayReopen(identity, opener, subject) {
+  const { role, scopes } = identity;
   if (role === "monitor") return false;
   if (scopes === null || JSON.stringify(scopes) === JSON.stringify(opener.scopes)) return true;
-  return scopes.some(({ db, prefix }) => (db ?? "") === subject?.db && startsWith(subject.key, prefix));
+  return subject !== undefined && mayRead(identity, subject);
 }
 
 /**
