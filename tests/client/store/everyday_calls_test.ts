@@ -339,13 +339,14 @@ virtualTest(
   "bounds are inclusive, and hold for every kind of counter and for a missing key",
   async (client) => {
     const db = client.database();
+    const bigint = { value: encodeV8(0n), encoding: "v8" } as const;
     const adders = [
       (by: number, bounds: SumBounds) => db.increment(["n"], by, bounds),
       (by: number, bounds: SumBounds) => db.increment(["n"], BigInt(by), bounds),
       (by: number, bounds: SumBounds) => db.atomic().sum(["n"], BigInt(by), bounds).commit(),
     ];
     for (const add of adders) {
-      for (const stored of [undefined, new TextEncoder().encode("0"), 0, 0n, new KvU64(0n)]) {
+      for (const stored of [undefined, new TextEncoder().encode("0"), 0, bigint, new KvU64(0n)]) {
         for (
           const [by, within, beyond] of [
             [2, { max: 2 }, { max: 1n }],

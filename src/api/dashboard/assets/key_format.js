@@ -153,7 +153,10 @@ export function startsWith(key, prefix) {
     Array.isArray(key) && formatKey(key.slice(0, prefix.length)) === formatKey(prefix);
 }
 
-/** Whether a token's scopes cover a key. @param {Identity} identity @param {{ db: string, key: Key }} subject */
+/**
+ * Whether a token's scopes cover a key.
+ * @param {Identity} identity @param {{ db: string, key: Key }} subject
+ */
 export function mayRead({ scopes }, { db, key }) {
   return scopes?.some((scope) => (scope.db ?? "") === db && startsWith(key, scope.prefix)) ?? true;
 }

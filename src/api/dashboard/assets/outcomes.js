@@ -33,7 +33,10 @@ function parseOutcome(entry) {
   return isOutcome ? json : undefined;
 }
 
-/** A key's name, as a link if the token may read the key. @param {App} app @param {string} db @param {Key} key */
+/**
+ * A key's name, as a link if the token may read the key.
+ * @param {App} app @param {string} db @param {Key} key
+ */
 function keyLink({ identity }, db, key) {
   const name = h("code", null, formatKey(key));
   const href = formatLink({ db, prefix: findFolder(identity, db, key), key });
@@ -53,7 +56,10 @@ export function jobLine({ identity }, db, entry) {
   return h("p", { class: "job" }, `This is the ${state} outcome of `, link, ` of queue ${name}.`);
 }
 
-/** Says what deleting a key means for the job whose outcome it holds. @param {Entry | null | undefined} entry */
+/**
+ * Says what deleting a key means for the job whose outcome it holds.
+ * @param {Entry | null | undefined} entry
+ */
 export function deletionNotice(entry) {
   const { state, id } = parseOutcome(entry) ?? {};
   const effect = state === "pending"
