@@ -13,6 +13,7 @@ import {
 } from "../../src/calls/mod.ts";
 import { NO_CONTROLS } from "../../src/calls/queue_controls.ts";
 import { KeyValueMachine, requiredCommandLevel } from "../../src/kv/mod.ts";
+import { weighCommand } from "../../src/kv/command_table.ts";
 import { bytes } from "../support/kv/commands.ts";
 import { type ClaimedJob, DirectQueue, textPayload } from "../support/kv/direct_queue.ts";
 import { mutation } from "../support/kv/store_commands.ts";
@@ -266,5 +267,23 @@ Deno.test("a job with many keys counts as many steps of a log entry", async () =
   await child.settle("acknowledge");
   const first = await store.countReady();
   store.pass(1);
-  assertEquals([first, await store.countReady()], [1, 5]);
+  assertEquals([first, await store.countReady()], [0, 4]);
+});
+
+Deno.test("a small transaction releases few waiters, since one log entry can have many such", async () => {
+  const store = new Store();
+  const child = await store.startChild("key");
+  await store.commit(...Array(200).fill(create("parents", after("key"))));
+  await ENDINGS["is completed in a transaction"]!(store, child);
+  const first = await store.countReady();
+  await store.add("unrelated");
+  assertEquals([first, await store.countReady()], [4, 8]);
+});
+
+Deno.test("the keys that a job waits for count towards the size of a batch", () => {
+  const mutations = [create("parents", after(...Array(MAX_AFTER_KEYS).fill("key")))];
+  assertEquals(
+    weighCommand(encodeCommand("atomic", { database: "", checks: [], mutations })),
+    MAX_AFTER_KEYS,
+  );
 });

@@ -18,17 +18,21 @@ import { notifyWaiters, readAfter, startWaiting } from "./waits.ts";
 const KEYS_PER_STEP = 8, BYTES_PER_STEP = 8_192;
 /** The most work that a command does for waiters, in expired keys. The expiry does the rest. */
 const STEPS_PER_COMMAND = 100;
+/** The same for each job that a transaction names, since one log entry can have many small transactions. */
+const STEPS_PER_JOB = 4;
 
-/** Releases waiters at the end of a command, which saves them the wait for another log entry. */
-export function releaseWaiters(state: State, database: string): void {
+/**
+ * Releases waiters at the end of a command, which saves them the wait for another log entry.
+ *
+ * @param jobCount for a transaction, the number of its claims and of the queues that it adds to
+ */
+export function releaseWaiters(state: State, database: string, jobCount = Infinity): void {
   const store = state.databases.get(QUEUE_DATABASE)?.entries;
   if (!store?.queueUsage!.waiterIndexCounts.ended) return;
   const index = new QueueEntries(store, QueueKeys.ofWaiterIndex(database), state);
-  for (
-    let steps = 0, ended;
-    steps < STEPS_PER_COMMAND && (ended = index.peekFirst(index.keys.range("ended")));
-  ) {
-    steps += examineWaiter(state, index, index.keys.parseEnded(ended.key));
+  let steps = Math.min(STEPS_PER_COMMAND, jobCount * STEPS_PER_JOB);
+  for (let ended; steps > 0 && (ended = index.peekFirst(index.keys.range("ended")));) {
+    steps -= examineWaiter(state, index, index.keys.parseEnded(ended.key), steps);
   }
   state.databases.updateTotals({ name: QUEUE_DATABASE });
 }
@@ -36,19 +40,30 @@ export function releaseWaiters(state: State, database: string): void {
 /**
  * Handles the "ended" key of an outcome key: its first waiter goes on to a key that is pending, or else is
  * released. Returns how many expired keys that work counts as.
+ *
+ * @param maxSteps if the waiter's keys alone count as more, nothing is done
  */
-export function examineWaiter(state: State, index: QueueEntries, key: Uint8Array): number {
+export function examineWaiter(
+  state: State,
+  index: QueueEntries,
+  key: Uint8Array,
+  maxSteps = Infinity,
+): number {
   const { database } = index.keys;
-  index.delete(index.keys.ended(key));
   const waiter = index.peekFirst(index.keys.waiters(key));
-  if (waiter === undefined || isPending(state, database, key)) return 1;
+  if (waiter === undefined || isPending(state, database, key)) {
+    index.delete(index.keys.ended(key));
+    return 1;
+  }
   const id = QueueKeys.parseId(waiter.key);
   const transitions = new QueueTransitions(state, index.store, QueueKeys.of(database, waiter.value.rest()));
   const { entries } = transitions.queue;
+  const keys = readAfter(entries, id)?.keys ?? [];
+  if (keys.length / KEYS_PER_STEP > maxSteps) return Infinity;
+  index.delete(index.keys.ended(key));
   index.delete(index.keys.waiter(key, id));
   // Every key is checked, because a failed job may have been retried. Jobs tend to end in order, so the last
   // pending key is the one most likely to end last.
-  const keys = readAfter(entries, id)?.keys ?? [];
   const position = keys.findLastIndex((each) => isPending(state, database, each));
   let copiedBytes = keys.reduce((sum, { length }) => sum + length, 0);
   if (position >= 0) startWaiting(state, entries, id, { keys, position });

@@ -106,6 +106,13 @@ export function findEnqueueLevel(mutations: readonly Mutation[]): number {
   return level;
 }
 
+/** How many outcome keys the enqueues among a transaction's mutations wait for. Each takes a read. */
+export function countAfterKeys(mutations: readonly Mutation[]): number {
+  let count = 0;
+  for (const each of mutations) if (each.kind === "enqueue") count += decodeMessage(each)?.after?.length ?? 0;
+  return count;
+}
+
 export function decodeEnqueue(mutation: Mutation, id: MessageId): Enqueue {
   const message = decodeMessage(mutation)!;
   const { controls, after, replacement } = message;
