@@ -25,7 +25,10 @@ type JsonItem<T> = T extends undefined ? null : JsonForm<T>;
 export interface OutcomeFields {
   /** The job's id. */
   readonly id: string;
-  /** If transactions have handed the key from job to job, the id of the first. */
+  /**
+   * If transactions have handed the key from job to job, the id of the first. It is all zeros if the outcome
+   * began before 0.5.0, which did not record that.
+   */
   readonly firstId?: string;
   /** The name of the job's queue. */
   readonly queue?: string;
