@@ -19,8 +19,8 @@ const budgets = new WeakMap<Caller, ReadAheadBudget>();
 
 /** An async iterator over the pages of a streamed response. Only one `next()` may be pending at a time. */
 export interface ResponseStream<Item> extends AsyncIterable<Item, void> {
-  /** Whether a page has arrived that `next()` has not returned yet. */
-  readonly hasBuffered: boolean;
+  /** Whether a page has arrived that `next()` has not returned yet, if the stream reads ahead. */
+  readonly hasBuffered?: boolean;
   next(): Promise<IteratorResult<Item, void>>;
   return(): Promise<IteratorResult<Item, void>>;
 }
