@@ -59,7 +59,7 @@ export const SELECTIONS: Readonly<Record<string, Selection>> = {
   "local-file": [
     ["Sets, 64 at a time", "file", ["deno-kv", "Set, 64 in flight", "file"]],
     ["Gets, 64 at a time", "file", ["deno-kv", "Get, 64 in flight", "file"]],
-    ["Queue messages, 64 producers", "file", ["deno-kv-queues", "Messages, 64 producers", "file"]],
+    ["Jobs, 64 producers", "file", ["deno-kv-queues", "Messages, 64 producers", "file"]],
   ],
   "job-queues": [
     ["Enqueues, one at a time", "BullMQ", ["queues", "1 node: enqueue, 1 in flight", "BullMQ, always"]],

@@ -18,7 +18,7 @@ import { summarizeJobError } from "./job_errors.ts";
 import { encodeCommand } from "./store_calls.ts";
 
 /** The most of an error that an outcome has. With the longest escapes, it still fits in a result. */
-const MAX_SUMMARY_BYTES = 32_768;
+export const MAX_SUMMARY_BYTES = 32_768;
 const encoder = new TextEncoder();
 
 /**

@@ -207,6 +207,6 @@ testOnLoopback("lease revoke --owner hands no lock to the owner's waiters", asyn
 
 testOnLoopback("queue retry says whether it got too little or too much", async () => {
   const retry = (...words: string[]) => runWith({}, "queue", "retry", "mail", ...words);
-  assertMatch((await retry()).err, /requires a message ID, or --all/);
+  assertMatch((await retry()).err, /requires a job ID, or --all/);
   assertMatch((await retry("000000000000002a0000", "--all")).err, /not both/);
 });

@@ -208,10 +208,10 @@ testOnLoopback("a repeated import adds only the messages that are not in the que
     await operation.commit();
   };
   await enqueue(70);
-  assertEquals((await node.cli(["import", path])).out, "imported 1 key and 70 queued messages\n");
+  assertEquals((await node.cli(["import", path])).out, "imported 1 key and 70 queued jobs\n");
   await enqueue(1);
   const { out } = await node.cli(["import", path]);
-  assertEquals(out, "imported 1 key and 1 queued message, skipped 70 already in the queue\n");
+  assertEquals(out, "imported 1 key and 1 queued job, skipped 70 already in the queue\n");
   assertEquals((await node.store.database().queue("default").stats()).ready, 71);
 });
 

@@ -114,14 +114,14 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   });
   successText(await queue(`retry mail ${id}`));
   failureText(await queue(`retry mail ${id}`), 1);
-  assertEquals(successText(await queue(`cancel mail ${id}`, "yes")), "deleted 1 message\n");
+  assertEquals(successText(await queue(`cancel mail ${id}`, "yes")), "deleted 1 job\n");
   for (const missing of [id, "7"]) {
     assertMatch(
       failureText(await queue(`get mail ${missing}`), 1),
       /completed, cancelled, dropped or unknown/,
     );
   }
-  assertEquals(successText(await queue("purge mail --yes", "no")), "deleted 1 message\n");
+  assertEquals(successText(await queue("purge mail --yes", "no")), "deleted 1 job\n");
 });
 
 testOnProcesses("drafty queue list --json prints every message unless it is limited", async () => {
@@ -207,7 +207,7 @@ testOnProcesses("status, explain and queue stats lead to a full queue and to a f
   assertMatch(explanation, /^Healthy, but queue space is 8\d% full/);
   assertMatch(explanation, /^Queue space is 8\d% full[^]*^1 job has failed/m);
   assert(!`${status}${explanation}`.includes("tenant"));
-  assertMatch(await run("queue stats"), /full: tenant-b\nwarning: failed messages: tenant-a\n$/);
+  assertMatch(await run("queue stats"), /full: tenant-b\nwarning: failed jobs: tenant-a\n$/);
   const { usedBytes, limitBytes } = await client.queue("tenant-b").stats();
   const { used_bytes, limit_bytes } = JSON.parse(await run("queue stats tenant-b --json"));
   assertEquals([used_bytes, limit_bytes, Math.floor(usedBytes / 100_000)], [usedBytes, limitBytes, 10]);

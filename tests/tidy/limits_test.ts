@@ -7,6 +7,7 @@ import { PAGE_BYTES } from "../../src/api/json/list.ts";
 import { PARAMETERS } from "../../src/api/json/schemas.ts";
 import { MAX_WATCHED_KEYS } from "../../src/api/kv_connect/limits.ts";
 import { MAX_TOKENS } from "../../src/auth/token_file.ts";
+import { MAX_SUMMARY_BYTES } from "../../src/calls/job_results.ts";
 import {
   MAX_BRANCH_OPERATIONS,
   MAX_SORTED_KEYS,
@@ -60,17 +61,18 @@ const LIMITS: Record<string, Record<string, readonly (number | undefined)[]>> = 
     "TTL": [MIN_CLAIM_TTL_MS, MAX_TIMEOUT_MS],
   },
   "Queues": {
-    "Job,": [wire.MAX_QUEUE_PAYLOAD_BYTES],
+    "A job's message": [wire.MAX_QUEUE_PAYLOAD_BYTES],
     "Queue name": [wire.MAX_QUEUE_KEY_BYTES],
     "Tenant, group or deduplication id": [wire.MAX_GROUP_BYTES],
     "Priority": [wire.MAX_PRIORITY, wire.MAX_PRIORITY],
     "Delay": [wire.MAX_QUEUE_DELAY_MS],
     "Backoff": [wire.MAX_BACKOFF_INTERVALS, wire.MAX_BACKOFF_INTERVAL_MS],
     "`keysIfUndelivered`": [wire.MAX_UNDELIVERED_KEYS],
+    "`after.keys`": [wire.MAX_AFTER_KEYS, wire.MAX_AFTER_KEY_BYTES, wire.MAX_TRANSACTION_AFTER_KEYS],
     "Deduplicated": [wire.MAX_DEDUPLICATED_ENQUEUES],
     "Concurrent handlers": [wire.MAX_CLAIMS],
     "Lapsed claims": [wire.MAX_LAPSES],
-    "Error": [wire.MAX_QUEUE_ERROR_BYTES],
+    "Error": [wire.MAX_QUEUE_ERROR_BYTES, MAX_SUMMARY_BYTES],
   },
   "Clients and cluster": {
     "Nodes": [MAX_NODES],
@@ -95,7 +97,7 @@ const LIMITS: Record<string, Record<string, readonly (number | undefined)[]>> = 
     "Transaction": [wire.MAX_CHECKS, wire.MAX_MUTATIONS],
     "Read": [wire.MAX_RANGES],
     "Watch": [MAX_WATCHED_KEYS],
-    "Queued message": [
+    "Queued job": [
       wire.DENO_QUEUE_LIMITS.payloadBytes,
       wire.DENO_QUEUE_LIMITS.delayMs,
       ANY,

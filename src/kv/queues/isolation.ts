@@ -1,5 +1,5 @@
 /**
- * Whether suspects are making a queue's consumers run one message at a time.
+ * Whether suspects are making a queue's consumers run one job at a time.
  *
  * The stored keys do not say when a claim began, so each node takes notes as it applies the commands. They
  * are not part of the replicated state: after a snapshot is loaded, they start again with the next command.
@@ -25,12 +25,12 @@ export function noteSuspect(queue: StoredQueue, claimed: MessageId | undefined):
   summary.suspectClaims = [{ location, untilMs }, ...others].slice(0, MAX_NOTED_CLAIMS);
 }
 
-/** Whether a consumer takes no other message, because it is running a suspect or is making way for one. */
+/** Whether a consumer takes no other job, because it is running a suspect or is making way for one. */
 export function isIsolatingSuspects(queue: StoredQueue): boolean {
   const summary: QueueSummary = queue.entries.summary;
   if (summary.suspectClaims === undefined) return false;
   const running = summary.suspectClaims.filter(({ location }) => queue.has(location));
-  // A consumer whose suspect has outlasted its isolation takes ordinary messages again, but no other suspect.
+  // A consumer whose suspect has outlasted its isolation takes ordinary jobs again, but no other suspect.
   if (running.length > 0) {
     return queue.limits.capacity > 0 && running.some(({ untilMs }) => untilMs > queue.entries.now.elapsedMs);
   }

@@ -291,7 +291,7 @@ Deno.test("a claim that fails between its write and its read admits it, and lose
   node.onFlush = () => node.cannotServe = true;
   const { status, code, outcome, error } = await call("claimMessage", { ttl_ms: 5_000 });
   assertEquals([status, code, outcome, countClaimed()], [504, "outcomeUnknown", "unknown", 1]);
-  assertMatch(error, /after claiming a message/);
+  assertMatch(error, /after claiming a job/);
   node.onFlush = () => {};
   node.cannotServe = false;
   pass(5_001);
