@@ -5,6 +5,7 @@
  */
 import { Entry, type EntryFields, quoteKey, RejectedError } from "../../calls/mod.ts";
 
+/** @ignore What JSON keeps as it is. */
 type JsonValue = string | number | boolean | null | readonly JsonValue[] | {
   readonly [name: string]: JsonValue;
 };
@@ -18,7 +19,7 @@ export type JsonForm<T> = unknown extends T ? T
   : T extends object ? { [Name in keyof T]: JsonForm<T[Name]> }
   : undefined;
 
-/** In an array, JSON has null for undefined. */
+/** @ignore In an array, JSON has null for undefined. */
 type JsonItem<T> = T extends undefined ? null : JsonForm<T>;
 
 /** What every outcome says about its job. One that was written before 0.5.0 has only the `id`. */
