@@ -163,11 +163,16 @@ export const INVARIANTS = {
   },
   "queue-claims": {
     source: "drafty",
-    description: "a transaction completes a job once, and no fenced write follows the loss of its claim",
+    description: "a job ends once and with its writes, and no fenced write follows the loss of its claim",
   },
   "queue-outcomes": {
     source: "drafty",
-    description: "an outcome says what has become of its job, so it is not pending once that has ended",
+    description: "an outcome says what has become of its job, and only a retry changes a final one",
+  },
+  "queue-waits": {
+    source: "drafty",
+    description:
+      "a job that waits for others is ready exactly when they have ended, and leaves no key behind",
   },
   "monotonic-time": { source: "drafty", description: "elapsed time never decreases" },
   "time-follows-clocks": {

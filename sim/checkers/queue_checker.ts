@@ -10,6 +10,7 @@
 import {
   type Atomic,
   ATOMIC_RESULT,
+  type AtomicResult,
   ByteReader,
   type Consume,
   DUPLICATES,
@@ -29,6 +30,13 @@ import { formatId, isChecked, type Job, JobsModel } from "./queue_jobs.ts";
 import { LimitsModel } from "./queue_limits.ts";
 import { OutcomesModel } from "./queue_outcomes.ts";
 import { SweepsModel } from "./queue_sweeps.ts";
+import { WaitsModel } from "./queue_waits.ts";
+
+/**
+ * The key in which a fenced transaction can store the claim with which its delivery began. Its fence may be a
+ * later claim of the same worker, so the log alone does not tell.
+ */
+export const DELIVERY_KEY = "delivery";
 
 const decoder = new TextDecoder();
 const TENANT_FULL = { status: "rejected", rejection: "tenantFull" } as const;
@@ -38,6 +46,7 @@ export class QueueChecker {
   readonly #limits = new LimitsModel();
   readonly #sweeps = new SweepsModel(this.#jobs);
   readonly #outcomes = new OutcomesModel(this.#jobs, this.#sweeps);
+  readonly #waits = new WaitsModel(this.#jobs, this.#sweeps, this.#outcomes);
   readonly #counts = {
     starts: 0,
     heldByLimit: 0,
@@ -49,6 +58,7 @@ export class QueueChecker {
     fullTenants: 0,
     usedClaims: 0,
     lostClaims: 0,
+    failedChecks: 0,
   };
   /** By tenant, the versions of its last start, and of its last start by a new claim. */
   readonly #lastStarts = new Map<string, number>();
@@ -63,7 +73,8 @@ export class QueueChecker {
 
   /** How often the rarer cases have happened, to show that a run has exercised them. */
   get counts() {
-    return { ...this.#counts, ...this.#jobs.counts, ...this.#sweeps.counts };
+    const [jobs, sweeps, outcomes, waits] = [this.#jobs, this.#sweeps, this.#outcomes, this.#waits];
+    return { ...this.#counts, ...jobs.counts, ...sweeps.counts, ...outcomes.counts, ...waits.counts };
   }
 
   /** Lets the checker see a store between an entry's expiries and its command. */
@@ -111,6 +122,7 @@ export class QueueChecker {
     jobs.verify();
     this.#sweeps.verify(store);
     this.#outcomes.verify(store);
+    this.#waits.verify(store);
     for (const { tenant, now } of started) {
       this.#lastStarts.set(tenant, version);
       if (now.claim === version) this.#lastTurns.set(tenant, version);
@@ -151,8 +163,8 @@ export class QueueChecker {
       const purged = QUEUE_RESULT.read(outcome);
       this.#sweeps.purge(command, purged, jobs.purge(command, purged), store);
     });
-    on(changeMessages, ({ action }) => action === "delete" ? jobs.allowDeletion(() => true) : jobs.retry());
-    on(retryTenant, () => jobs.retry());
+    on(changeMessages, (command) => jobs.change(command));
+    on(retryTenant, () => jobs.retryFailed());
     on(purgeGroup, ({ group }) => {
       jobs.allowDeletion((job) => job.tenant === "" && job.group === decoder.decode(group));
     });
@@ -163,13 +175,16 @@ export class QueueChecker {
     const claims = atomic.claims?.filter(({ queue }) => isChecked({ database, queue })) ?? [];
     const enqueues = mutations.filter(({ kind }) => kind === "enqueue").entries()
       .filter(([, { key }]) => isChecked({ database, queue: key })).toArray();
-    if (claims.length + enqueues.length === 0) return;
     const isFull = isTenantFull(result);
     if (!isFull && checkQuotaResult(result)) return;
     const reader = new ByteReader(result);
     const { status, rejection } = isFull ? TENANT_FULL : ATOMIC_RESULT.read(reader);
+    if (status === "done") this.#outcomes.onWrites(atomic);
+    if (claims.length + enqueues.length === 0) return;
     this.#checkClaims(atomic, claims, rejection === "claimLost", store);
-    if (status !== "done" && rejection !== "otherOutcome" && !isFull) return;
+    this.#checkCompletions(atomic, claims, status, store);
+    if (status === "done") this.#checkDelivery(atomic, claims);
+    if (status !== "done" && rejection !== "otherOutcome" && rejection !== "notOutcome" && !isFull) return;
     const jobs = this.#jobs;
     const completed = new Map(
       claims.filter(({ completes }) => completes).map((each) => [jobs.find(each.id)!, each]),
@@ -184,14 +199,14 @@ export class QueueChecker {
     }
     if (mismatch) return;
     const added = plan.filter(({ kind }) => kind === "add").map(({ job }) => job);
+    this.#waits.checkKeys(added, rejection === "notOutcome", store);
+    if (rejection === "notOutcome") return;
     this.#checkTenantSizes(existing, added, [...completed.keys()], isFull);
     if (isFull) return;
     jobs.enqueue(plan, reader.remaining > 0 ? DUPLICATES.read(reader) : [], store);
     for (const [job, claim] of completed) jobs.complete(job, claim);
-    for (const job of added) {
-      this.#outcomes.add(job);
-      this.#sweeps.addNames(job.tenant, job);
-    }
+    this.#outcomes.add(added, [...completed.keys()]);
+    for (const job of added) this.#sweeps.addNames(job.tenant, job);
   }
 
   /** Checks that a transaction is rejected exactly if one of its claims is lost, and then writes nothing. */
@@ -211,6 +226,38 @@ export class QueueChecker {
     jobs.fail(
       "queue-claims",
       `made a write that ${action} job ${formatId(lost.id)}, which ${jobs.findLoss(lost)}`,
+    );
+  }
+
+  /** Checks that a transaction completes its jobs only with all its writes. */
+  #checkCompletions(
+    atomic: Atomic,
+    claims: readonly JobClaim[],
+    status: AtomicResult["status"],
+    store: Store,
+  ): void {
+    if (status === "checkFailed") this.#counts.failedChecks += Math.sign(claims.length);
+    const hasWrites = status === "done" &&
+      atomic.mutations.every(({ kind, key }) =>
+        kind !== "set" || store.machine.view(atomic.database, key)?.version === this.#version
+      );
+    const ended = claims.find(({ id }) => this.#jobs.find(id)?.isGone);
+    if (ended === undefined || hasWrites) return;
+    this.#jobs.fail("queue-claims", `completed job ${formatId(ended.id)} without its transaction's writes`);
+  }
+
+  /** Checks that no other worker has claimed a job since the delivery began that has made a fenced write. */
+  #checkDelivery({ mutations }: Atomic, claims: readonly JobClaim[]): void {
+    const named = mutations.find(({ key }) => decoder.decode(key) === DELIVERY_KEY);
+    const fence = claims.find(({ completes }) => !completes);
+    if (named === undefined || fence === undefined) return;
+    const firstClaim = Number(decoder.decode(named.value));
+    if (firstClaim >= this.#jobs.find(fence.id)!.holder!.sinceClaim) return;
+    this.#jobs.fail(
+      "queue-claims",
+      `made a fenced write for the delivery ${firstClaim} of job ${
+        formatId(fence.id)
+      }, which another worker has claimed since`,
     );
   }
 
@@ -264,8 +311,13 @@ export class QueueChecker {
     }
     const claimed = started.filter(({ now }) => now.claim === this.#version);
     if (result.count !== claimed.length) jobs.fail("queue-contents", "started a job that had been deleted");
-    for (const job of claimed) job.claimEndMs = this.#limits.elapsedMs + command.ttlMs;
-    const ready = jobs.all.filter(({ now }) => now.state === "ready");
+    for (const job of claimed) {
+      const { consumer, ttlMs } = command;
+      job.claimEndMs = this.#limits.elapsedMs + ttlMs;
+      if (job.holder?.consumer !== consumer) job.holder = { consumer, sinceClaim: this.#version };
+    }
+    // A job that has waited for one of this command's updates is released only after its claim.
+    const ready = jobs.all.filter(({ now, after }) => now.state === "ready" && !after);
     const isReportable = (job: Job) =>
       job.waitsAsSuspect && this.#allows("") !== "no" &&
       (job.tenant === "" || this.#allows(job.tenant) !== "no");
@@ -373,7 +425,9 @@ export class QueueChecker {
 export function isQueueRejection(result: Uint8Array): boolean {
   if (isTenantFull(result)) return true;
   if (checkQuotaResult(result)) return false;
-  return ["claimLost", "otherOutcome"].includes(ATOMIC_RESULT.read(new ByteReader(result)).rejection);
+  return ["claimLost", "otherOutcome", "notOutcome"].includes(
+    ATOMIC_RESULT.read(new ByteReader(result)).rejection,
+  );
 }
 
 /** Whether a command was rejected because of a tenant's `maxJobs`. */

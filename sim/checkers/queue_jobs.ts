@@ -10,6 +10,7 @@
 import {
   ByteReader,
   ByteWriter,
+  type ChangeMessages,
   type ClaimUpdate,
   compareBytes,
   computePayloadChecksum,
@@ -19,19 +20,30 @@ import {
   type JobClaim,
   type JobResult,
   KEY_VALUE_PAIR,
+  type KeyValue,
   LEVEL,
   MAX_PRIORITY,
   type MessageId,
   type Mutation,
   type OutcomeKey,
   type Purge,
+  QUEUE_DATABASE,
   QUEUE_MESSAGE,
   type QueueName,
   type QueueResult,
+  type Schema,
   STORE_QUERIES,
+  STORED_CONTROLS,
   SUSPECT_LAPSES,
 } from "../../packraft/mod.ts";
-import { QueueKeys, type QueueState, toQueueState } from "../../src/encodings/mod.ts";
+import type { MessageRecord } from "../../src/calls/mod.ts";
+import {
+  formatMessageId,
+  isSameId,
+  QueueKeys,
+  type QueueState,
+  toQueueState,
+} from "../../src/encodings/mod.ts";
 import type { Store } from "../../src/kv/mod.ts";
 import type { InvariantName } from "./invariants.ts";
 import { Violation } from "./violation.ts";
@@ -39,18 +51,32 @@ import { Violation } from "./violation.ts";
 /** The name of the queue that is checked. */
 export const CHECKED_QUEUE = "ordered";
 export const CHECKED_KEYS = new QueueKeys("", new TextEncoder().encode(CHECKED_QUEUE));
+const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** What the store has for a job. */
 interface Stored {
+  /** Its key in the queue database. */
+  readonly key: Uint8Array;
   readonly state: QueueState;
   /** The version of its claim, or 0 if it is not claimed. */
   readonly claim: number;
   /** The Unix time at which its delay ends, or Infinity if it is not delayed. */
   readonly dueMs: number;
+  /** The lapsed claim that the record names as the last one before `claim`, or 0. */
+  readonly lateClaim: number;
+  /** Its position in its group, or 0 until it has joined that. */
+  readonly sequence: number;
   readonly attempts: number;
+  readonly lapsedClaims: readonly number[];
   readonly isSuspect: boolean;
   readonly payload: Uint8Array;
+}
+
+export interface Wait {
+  readonly keys: readonly Uint8Array[];
+  /** The elapsed time at which its timeout ends. */
+  readonly deadlineMs: number;
 }
 
 export interface Job {
@@ -60,7 +86,11 @@ export interface Job {
   readonly group: string;
   readonly priority: number;
   readonly until: "started" | "finished";
+  /** The whole key, even if its enqueue gave a prefix. */
   readonly outcome: OutcomeKey | undefined;
+  readonly hasDeadLetters: boolean;
+  /** What it waits for, until it stops waiting. */
+  after: Wait | undefined;
   /** Empty once the job has freed it. */
   deduplicationId: string;
   /** Whether an enqueue with `replace` has added or changed it, from `LEVEL.debouncedRetries`. */
@@ -74,6 +104,8 @@ export interface Job {
   claims: readonly number[];
   /** The one of those that may fence a write, which is the last to have held it; or 0. */
   fencingClaim: number;
+  /** The consumer of its last claim, and the first claim since which no other consumer has had it. */
+  holder: { readonly consumer: number; readonly sinceClaim: number } | undefined;
   /** The elapsed time at which its last claim lapses. */
   claimEndMs: number;
   /** The version at which it last got a delay. */
@@ -84,6 +116,10 @@ export interface Job {
   hasJoined: boolean;
   /** Whether it has become ready as a suspect. It then waits as one, even if a lapse is withdrawn. */
   waitsAsSuspect: boolean;
+  /** If a worker's report has made it fail, the error for its outcome. Undefined if its lapses have. */
+  reportedError: string | undefined;
+  /** Whether an operator has retried it in the current step. */
+  isRetried: boolean;
   isGone: boolean;
   /** Once it is completed, its result as JSON text, which is empty for none. */
   result?: string;
@@ -97,7 +133,14 @@ export class JobsModel {
   all: Job[] = [];
   /** The jobs that the store had before this step, and has no longer. */
   gone: Job[] = [];
-  readonly counts = { duplicates: 0, changes: 0, superseded: 0, putBehindDue: 0, purged: 0 };
+  readonly counts = {
+    duplicates: 0,
+    changes: 0,
+    superseded: 0,
+    putBehindDue: 0,
+    purged: 0,
+    finalFailures: 0,
+  };
   featureLevel = 0;
   #version = 0;
   #timeMs = 0;
@@ -114,9 +157,13 @@ export class JobsModel {
     due.sort((a, b) => a.now.dueMs - b.now.dueMs || a.delayedAt - b.delayedAt);
     for (const job of due) this.#givePlace(job);
     this.gone = [];
+    const hasPurged = store.machine.view(QUEUE_DATABASE, CHECKED_KEYS.single("purged")) !== undefined;
     this.all = this.all.filter((job) => {
-      const found = findMessage(store, job.id);
+      // A lookup by id is slow, because it also works out what the job waits for. Only it hides a purged job.
+      const unmoved = hasPurged ? undefined : store.machine.view(QUEUE_DATABASE, job.now.key);
+      const found = unmoved ? decodeStored(unmoved) : findMessage(store, job.id);
       job.before = job.now;
+      job.isRetried = false;
       job.isGone = found === undefined;
       if (found === undefined) return void this.gone.push(job);
       job.now = found;
@@ -129,13 +176,18 @@ export class JobsModel {
   verify(): void {
     this.allowDeletion((job) => job.isSuperseded && job.claimEndMs <= this.#elapsedMs);
     if (this.gone[0]) this.fail("queue-contents", `lost job ${formatId(this.gone[0].id)}`);
+    // Jobs that stop waiting for outcomes in one step may join their groups in any order.
+    const released = this.all.filter(({ after, now }) => after && now.state !== "delayed");
+    const joining = this.all.filter((job) => !job.after && job.now.state !== "delayed");
+    released.sort((a, b) => a.now.sequence - b.now.sequence);
+    for (const job of [...joining, ...released]) this.#givePlace(job);
     for (const job of this.all) {
       if (compareBytes(job.payload, job.now.payload) !== 0) {
         this.fail("queue-contents", `left job ${formatId(job.id)} with the wrong message`);
       }
       this.#followClaim(job);
+      if (job.now.dueMs !== job.before.dueMs) job.delayedAt = this.#version;
       if (job.hasJoined || job.now.state === "delayed") continue;
-      this.#givePlace(job);
       job.hasJoined = true;
       const due = this.findGroup(job).find((other) =>
         !other.hasJoined && other.now.state === "delayed" && other.place < job.place
@@ -152,6 +204,20 @@ export class JobsModel {
         `kept job ${formatId(job.id)} for another attempt after its successor`,
       );
     }
+    if (this.#hasFailedForGood(job) && now.state !== "failed" && !job.isRetried) {
+      this.fail("queue-claims", `revived the failed job ${formatId(job.id)} without a retry`);
+    }
+    if (now.state !== "failed") job.reportedError = undefined;
+    // A worker moves a stalled handler's fence to its new claim if the record names the old one.
+    const isNewClaim = now.claim === this.#version && before.claim !== now.claim;
+    if (isNewClaim && this.featureLevel >= LEVEL.claimSuccession && now.lateClaim !== job.fencingClaim) {
+      this.fail(
+        "queue-claims",
+        `told a worker that job ${
+          formatId(job.id)
+        } comes from the lapsed claim ${now.lateClaim}; expected ${job.fencingClaim}`,
+      );
+    }
     if (now.claim > 0) {
       job.hasStarted = true;
       job.fencingClaim = now.claim;
@@ -162,16 +228,33 @@ export class JobsModel {
     if (freesId || now.state === "failed") job.deduplicationId = "";
   }
 
+  /** Whether only an operator's retry could bring a job back, as of before this step. */
+  #hasFailedForGood({ before, reportedError, outcome, hasDeadLetters }: Job): boolean {
+    return before.state === "failed" && this.featureLevel >= LEVEL.finalFailures &&
+      (reportedError !== undefined || outcome !== undefined || hasDeadLetters);
+  }
+
   /** Finds a job that existed before this step. */
   find(id: MessageId): Job | undefined {
-    const hasId = (job: Job) => job.id.version === id.version && job.id.position === id.position;
+    const hasId = (job: Job) => isSameId(job.id, id);
     return this.all.find(hasId) ?? this.gone.find(hasId);
   }
 
   /** Follows a worker's update. `isLost` is the store's result. */
-  update({ action, id, claim }: ClaimUpdate, isLost: boolean, ttlMs: number, result: JobResult): void {
+  update({ action, id, claim, error }: ClaimUpdate, isLost: boolean, ttlMs: number, result: JobResult): void {
     const job = this.find(id);
-    if (!job?.claims.includes(claim) || (isLost && !action.startsWith("release"))) return;
+    if (!job?.claims.includes(claim)) return;
+    if (this.#hasFailedForGood(job)) {
+      if (isLost) return void this.counts.finalFailures++;
+      this.fail("queue-claims", `accepted a late "${action}" for job ${formatId(id)}, which has failed`);
+    }
+    if (isLost && action === "acknowledge") {
+      this.fail("queue-claims", `rejected the success of job ${formatId(id)} with the claim ${claim}`);
+    }
+    if (isLost && !action.startsWith("release")) return;
+    if (action.startsWith("fail") && job.now.state === "failed") {
+      job.reportedError = result.json.length > 0 ? JSON.parse(decoder.decode(result.json)) : error;
+    }
     if (action === "extend") return void (job.claimEndMs = this.#elapsedMs + ttlMs);
     job.claims = job.claims.filter((each) => each !== claim);
     if (job.fencingClaim === claim) job.fencingClaim = 0;
@@ -183,7 +266,8 @@ export class JobsModel {
   findLoss({ id, claim, completes }: JobClaim): string | undefined {
     const job = this.find(id);
     if (job === undefined) return "has ended";
-    if (job.before.state === "failed") return "has failed";
+    const mayComeBack = completes && this.featureLevel >= LEVEL.finalFailures && !this.#hasFailedForGood(job);
+    if (job.before.state === "failed" && !mayComeBack) return "has failed";
     const isValid = completes ? job.claims.includes(claim) : job.fencingClaim === claim;
     return isValid ? undefined : `no longer has the claim ${claim}`;
   }
@@ -194,11 +278,25 @@ export class JobsModel {
     this.allowDeletion((each) => each === job);
   }
 
-  /** Follows an operator's retry, after which no earlier claim counts. */
-  retry(): void {
+  /** Follows an operator's retry of failed jobs, after which no earlier claim counts. */
+  retryFailed(): void {
     for (const job of this.all) {
-      if (job.before.state === "failed" && job.now.state !== "failed") job.claims = [];
+      if (job.before.state !== "failed" || job.now.state === "failed") continue;
+      Object.assign(job, { claims: [], isRetried: true });
     }
+  }
+
+  /** Follows an operator's deletion or retry of one job, or of several in a state. */
+  change({ action, state, ids: [id] }: ChangeMessages): void {
+    const isCovered = (job: Job) =>
+      (id === undefined || isSameId(job.id, id)) && (state === "any" || state === job.before.state);
+    if (action === "delete") return this.allowDeletion(isCovered);
+    this.retryFailed();
+    const job = id && this.find(id);
+    if (job?.before.state !== "delayed" || !isCovered(job)) return;
+    job.isRetried = true;
+    if (this.#isDue(job.now)) return;
+    this.fail("queue-contents", `retried job ${formatId(job.id)}, but left it delayed`);
   }
 
   fail(invariant: InvariantName, problem: string): never {
@@ -241,7 +339,8 @@ export class JobsModel {
   plan(enqueues: ReadonlyMap<number, Mutation>, existing: readonly Job[]): Enqueue[] {
     const plan: Enqueue[] = [];
     for (const [position, { value, ttlMs }] of enqueues) {
-      const { controls, replacement, value: payload, encoding } = decodeQueueMessage(value)!;
+      const { controls, replacement, after, keysIfUndelivered, value: payload, encoding } =
+        decodeQueueMessage(value)!;
       const [tenant = "", group = "", deduplicationId = ""] = [
         controls?.tenant,
         controls?.group,
@@ -261,7 +360,6 @@ export class JobsModel {
         position,
         payload: payload.slice(),
         delayMs: ttlMs,
-        outcome: controls?.outcome && { ...controls.outcome, key: controls.outcome.key.slice() },
         replaces: !!replacement && !target,
       };
       // All payloads of the workload have one encoding.
@@ -269,19 +367,23 @@ export class JobsModel {
         replacement.checksum !== computePayloadChecksum({ value: holder.payload, encoding });
       if (holder && !yields && !(replacement && holder.before.claim > 0) && !isChanged) {
         const kind = target ? "update" : replacement ? "replace" : "duplicate";
-        plan.push({ ...common, kind, job: holder });
+        plan.push({ ...common, kind, job: holder, outcome: resolveOutcome(controls?.outcome, holder.id) });
       } else if (target === undefined) {
+        const id = { version: this.#version, position };
+        const outcome = resolveOutcome(controls?.outcome, id);
         const job: Job = {
           ...NEW_JOB,
-          id: { version: this.#version, position },
+          id,
           tenant,
           group,
           priority: MAX_PRIORITY - (controls?.rank ?? MAX_PRIORITY),
           until: controls?.until ?? "finished",
-          outcome: common.outcome,
+          outcome,
+          hasDeadLetters: keysIfUndelivered.length > 0,
+          after: after && { keys: after.map((key) => key.slice()), deadlineMs: this.#elapsedMs + ttlMs },
           deduplicationId,
         };
-        plan.push({ ...common, kind: "add", job, ...holder && { oldHolder: holder } });
+        plan.push({ ...common, kind: "add", job, outcome, ...holder && { oldHolder: holder } });
       }
     }
     return plan;
@@ -301,6 +403,8 @@ export class JobsModel {
       if (kind !== "add") this.counts[kind === "duplicate" ? "duplicates" : "changes"]++;
       if (kind === "duplicate") continue;
       Object.assign(job, { payload, claims: [], fencingClaim: 0 });
+      // A job that waits for outcomes gets only the new payload, even from a debounce.
+      if (kind !== "add" && job.after) continue;
       const debounces = replaces && this.featureLevel >= LEVEL.debouncedRetries;
       if (debounces) Object.assign(job, { isDebounced: true, hasStarted: false });
       if (oldHolder) Object.assign(oldHolder, { deduplicationId: "", isSuperseded: debounces });
@@ -308,6 +412,8 @@ export class JobsModel {
       if (kind === "add") {
         job.before = job.now = findMessage(store, job.id) ??
           this.fail("queue-contents", `did not add job ${formatId(job.id)}`);
+        // A job may stop waiting in the transaction that adds it.
+        if (job.after && this.#isDue(job.now)) job.before = UNSTORED;
         this.all.push(job);
       }
       if (kind === "update") continue;
@@ -319,8 +425,9 @@ export class JobsModel {
   }
 
   /** @param delayMs undefined if the job has only got a new payload */
-  #checkState({ id, before, now, isDebounced }: Job, delayMs: number | undefined): void {
-    const isDue = now.state === "ready" || now.dueMs <= this.#timeMs;
+  #checkState({ id, before, now, isDebounced, after }: Job, delayMs: number | undefined): void {
+    const isDue = this.#isDue(now);
+    if (after && isDue) return; // `WaitsModel` checks whether it may be
     if (delayMs === 0 && isDue && now.state === "delayed") this.counts.putBehindDue++;
     const hasMoved = now.state !== before.state || now.dueMs !== before.dueMs;
     const isRightState = delayMs === undefined
@@ -331,6 +438,11 @@ export class JobsModel {
     const attempts = isDebounced && delayMs !== undefined ? 0 : before.attempts;
     if (isRightState && now.attempts === attempts) return;
     this.fail("queue-contents", `left job ${formatId(id)} with the wrong state, due time or attempts`);
+  }
+
+  /** Whether a job is ready, or only waits for its turn among those that are due. */
+  #isDue({ state, dueMs }: Stored): boolean {
+    return state === "ready" || dueMs <= this.#timeMs;
   }
 
   #givePlace(job: Job): void {
@@ -353,10 +465,14 @@ export interface Enqueue {
 }
 
 const UNSTORED: Stored = {
+  key: new Uint8Array(),
   state: "ready",
   claim: 0,
   dueMs: Infinity,
+  lateClaim: 0,
+  sequence: 0,
   attempts: 0,
+  lapsedClaims: [],
   isSuspect: false,
   payload: new Uint8Array(),
 };
@@ -367,15 +483,25 @@ const NEW_JOB = {
   isSuperseded: false,
   claims: [],
   fencingClaim: 0,
+  holder: undefined,
   claimEndMs: 0,
   delayedAt: 0,
   place: Infinity,
   hasJoined: false,
   waitsAsSuspect: false,
+  reportedError: undefined,
+  isRetried: false,
   isGone: false,
   before: UNSTORED,
   now: UNSTORED,
 };
+
+/** Returns a copy of an enqueue's outcome, with the key that it names for the job `id`. */
+function resolveOutcome(outcome: OutcomeKey | undefined, id: MessageId): OutcomeKey | undefined {
+  if (outcome === undefined) return undefined;
+  const suffix = outcome.isPrefix ? formatMessageId(id) : "";
+  return { key: Uint8Array.of(...outcome.key, ...encoder.encode(suffix)), ttlMs: outcome.ttlMs };
+}
 
 export function isInScope(job: Job, purge: Purge): boolean {
   const [tenant, group] = [decoder.decode(purge.tenant), decoder.decode(purge.group)];
@@ -386,25 +512,48 @@ export function isChecked({ database, queue }: QueueName): boolean {
   return database === CHECKED_KEYS.database && compareBytes(queue, CHECKED_KEYS.queue) === 0;
 }
 
-/** Looks up a message of the checked queue. */
-export function findMessage(store: Store, id: MessageId): Stored | undefined {
-  const { number, schema } = STORE_QUERIES.queueMessage;
+export function runQuery<T>(
+  store: Pick<Store, "machine">,
+  { number, schema }: { readonly number: number; readonly schema: Schema<T> },
+  fields: T,
+): Iterable<Uint8Array> {
   const query = new ByteWriter(64);
   query.raw(Uint8Array.of(0, number));
-  schema.write(query, { database: CHECKED_KEYS.database, queue: CHECKED_KEYS.queue, id });
-  const [found] = store.machine.query(query.finish());
-  if (found === undefined) return undefined;
-  const { key, value } = KEY_VALUE_PAIR.read(new ByteReader(found));
+  schema.write(query, fields);
+  return store.machine.query(query.finish());
+}
+
+/** Looks up a job of the checked queue. */
+export function findMessage(store: Pick<Store, "machine">, id: MessageId): Stored | undefined {
+  const { database, queue } = CHECKED_KEYS;
+  const [found] = runQuery(store, STORE_QUERIES.queueMessage, { database, queue, id });
+  return found && decodeStored(KEY_VALUE_PAIR.read(new ByteReader(found)));
+}
+
+function decodeStored({ key, value }: KeyValue): Stored {
   const { section, order } = CHECKED_KEYS.parseLocation(key)!;
-  const reader = new ByteReader(value);
-  const { attempts, lapsedClaims } = DELIVERIES.read(reader);
+  const { deliveries: { attempts, lapsedClaims, lateClaim }, message, controls } = decodeRecord(value);
   return {
+    key: key.slice(),
     state: toQueueState(section),
     claim: section === "claimed" ? order : 0,
     dueMs: section === "delayed" ? order : Infinity,
+    lateClaim,
+    sequence: controls?.sequence ?? 0,
     attempts,
+    lapsedClaims,
     isSuspect: lapsedClaims.length >= SUSPECT_LAPSES,
-    payload: QUEUE_MESSAGE.read(reader).value,
+    payload: message.value.slice(),
+  };
+}
+
+/** Decodes the value under which the store keeps a job. */
+export function decodeRecord(value: Uint8Array): Omit<MessageRecord, "key" | "id"> {
+  const reader = new ByteReader(value);
+  return {
+    deliveries: DELIVERIES.read(reader),
+    message: QUEUE_MESSAGE.read(reader),
+    controls: reader.remaining > 0 ? STORED_CONTROLS.read(reader) : undefined,
   };
 }
 

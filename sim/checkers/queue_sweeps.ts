@@ -40,7 +40,7 @@ export class SweepsModel {
 
   /** Starts a step. */
   observe(store: Store): void {
-    this.#unfreedBefore = [...this.#unfreed.keys()];
+    this.#unfreedBefore = this.unfreed;
     for (const job of this.#unfreedBefore) if (!isStored(store, job)) this.#unfreed.delete(job);
     if (this.#outdated.length > 0 && !isRefreshing(store)) this.#outdated = [];
     if (store.time.elapsedMs > this.#elapsedMs) this.#tickCount++;
@@ -51,6 +51,11 @@ export class SweepsModel {
   verify(store: Store): void {
     if (this.#tickCount !== MAX_TICKS || (this.#unfreed.size === 0 && !isRefreshing(store))) return;
     this.#jobs.fail("queue-sweeps", "left a purge or a change of settings unfinished for too long");
+  }
+
+  /** The purged jobs that still use space. */
+  get unfreed(): Job[] {
+    return [...this.#unfreed.keys()];
   }
 
   isUnfreed(job: Job): boolean {

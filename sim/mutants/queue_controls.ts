@@ -1,10 +1,11 @@
 /**
- * Bugs in the order, the limits, the tenants, the deduplication, the claims and the outcomes of jobs.
+ * Bugs in the order, the limits, the tenants, the deduplication, the claims, the outcomes and the waits of jobs.
  *
  * @module
  */
 import {
   ATOMIC_RESULT,
+  type AtomicResult,
   ByteReader,
   type ConfigureQueue,
   decodeQueueMessage,
@@ -13,6 +14,7 @@ import {
   LEVEL,
   MAX_PRIORITY,
   type MessageControls,
+  type Mutation,
   MUTATION_DEFAULTS,
   QUEUE_RESULT,
   type QueueResult,
@@ -20,14 +22,18 @@ import {
   type SettingChange,
   STORE_COMMANDS,
 } from "../../packraft/mod.ts";
+import type { QueuePart } from "../../src/encodings/mod.ts";
 import { checkQuotaResult, type KeyValueMachine } from "../../src/kv/mod.ts";
+import { QueueEntries } from "../../src/kv/queues/entries.ts";
 import { encodeQueueResult } from "../../src/kv/results.ts";
+import { findMessage } from "../checkers/queue_jobs.ts";
 import type { Mutant } from "../mutant.ts";
 import { OUTCOME_KEYS } from "../workload/queue_client.ts";
 import { encodeOperation } from "../workload/store_client.ts";
 import { changed, rewriteAtomics, storeWith } from "./store.ts";
 
-const SETTINGS = { queueClients: 3, safetyMs: 10_000 } as const;
+/** No command pauses, because `intercept` covers only a command's first slice. */
+const SETTINGS = { queueClients: 3, safetyMs: 10_000, applyStepMs: 0 } as const;
 
 function rewriteControls(
   change: (controls: MessageControls) => Partial<MessageControls>,
@@ -43,6 +49,7 @@ function rewriteControls(
           message,
           { ...message.controls, ...change(message.controls) },
           message.replacement,
+          message.after,
         ),
       };
     }),
@@ -88,17 +95,25 @@ function intercept(
   return { hooks: () => ({ createStore }) };
 }
 
-/** Runs `apply` as it would run just below a feature level. */
-function belowLevel(level: number, machine: KeyValueMachine, apply: () => Uint8Array): Uint8Array {
-  const { getFeatureLevel } = machine;
-  machine.getFeatureLevel = () => Math.min(level - 1, getFeatureLevel());
-  const result = apply();
-  machine.getFeatureLevel = getFeatureLevel;
-  return result;
+/** Runs `apply` while a property has another value. */
+function withProperty<T extends object>(
+  target: T,
+  name: keyof T,
+  value: unknown,
+  apply: () => Uint8Array,
+): Uint8Array {
+  const original = target[name];
+  Reflect.set(target, name, value);
+  try {
+    return apply();
+  } finally {
+    target[name] = original;
+  }
 }
 
-function withoutRule(level: number, kind: keyof typeof STORE_COMMANDS): Pick<Mutant, "hooks"> {
-  return intercept(kind, (command, apply, machine) => belowLevel(level, machine, () => apply(command)));
+/** Applies one kind of command as if no feature level had this rule. The other rules of its level still hold. */
+function withoutRule(rule: keyof typeof LEVEL, kind: keyof typeof STORE_COMMANDS): Pick<Mutant, "hooks"> {
+  return intercept(kind, (command, apply) => withProperty(LEVEL, rule, Infinity, () => apply(command)));
 }
 
 /** Rewrites the claims of each transaction. */
@@ -107,8 +122,23 @@ function rewriteClaims(change: (claims: readonly JobClaim[]) => JobClaim[]): Pic
   return { hooks: () => ({ createStore }) };
 }
 
-function isClaimLost(result: Uint8Array): boolean {
-  return !checkQuotaResult(result) && ATOMIC_RESULT.read(new ByteReader(result)).rejection === "claimLost";
+/** Makes one kind of command skip its writes or its deletions of one kind of key of the queue database. */
+function skipKeys(
+  kind: keyof typeof STORE_COMMANDS,
+  method: "put" | "delete",
+  part: QueuePart,
+): Pick<Mutant, "hooks"> {
+  const { prototype } = QueueEntries;
+  const original = prototype[method];
+  function skip(this: QueueEntries, key: Uint8Array, ...rest: unknown[]): unknown {
+    return !this.keys.isIn(part, key) && Reflect.apply(original, this, [key, ...rest]);
+  }
+  return intercept(kind, (command, apply) => withProperty(prototype, method, skip, () => apply(command)));
+}
+
+/** Undefined for a command that has exceeded a quota. */
+function readAtomicResult(result: Uint8Array): AtomicResult | undefined {
+  return checkQuotaResult(result) ? undefined : ATOMIC_RESULT.read(new ByteReader(result));
 }
 
 function readQueueResult(result: Uint8Array): QueueResult | undefined {
@@ -175,20 +205,22 @@ export const QUEUE_CONTROL_MUTANTS: readonly Mutant[] = [
     name: "purge-waits-for-others",
     summary: "a purge first frees the jobs of the purges whose tenants sort before its own",
     origin: "drafty 0.3.0",
-    ...withoutRule(LEVEL.fairSweeps, "purge"),
+    ...withoutRule("fairSweeps", "purge"),
     settings: SETTINGS,
   },
   {
     name: "purge-counts-others",
     summary: "a purge reports the unfreed jobs of the whole queue, so its caller waits for all of them",
     origin: "drafty 0.3.0",
-    ...intercept("purge", (command, apply, machine) => {
+    ...intercept("purge", (command, apply) => {
       const { number, schema } = STORE_COMMANDS.purge;
       const result = apply(command);
       const own = readQueueResult(result);
       if (own?.remaining !== 0) return result;
       const freeing = changed(command, number, schema, (purge) => ({ ...purge, state: "none" as const }));
-      const { remaining } = readQueueResult(belowLevel(LEVEL.fairSweeps, machine, () => apply(freeing)))!;
+      const { remaining } = readQueueResult(
+        withProperty(LEVEL, "fairSweeps", Infinity, () => apply(freeing)),
+      )!;
       return encodeQueueResult({ ...own, remaining });
     }),
     settings: SETTINGS,
@@ -197,14 +229,14 @@ export const QUEUE_CONTROL_MUTANTS: readonly Mutant[] = [
     name: "refresh-restarts",
     summary: "each change of settings starts again at the first group, so frequent ones never reach the last",
     origin: "drafty 0.3.0",
-    ...withoutRule(LEVEL.fairSweeps, "configureQueue"),
+    ...withoutRule("fairSweeps", "configureQueue"),
     settings: SETTINGS,
   },
   {
     name: "debounced-job-retried",
     summary: "a debounced job that fails is retried after the job that has replaced it",
     origin: "drafty 0.3.0",
-    ...withoutRule(LEVEL.debouncedRetries, "atomic"),
+    ...withoutRule("debouncedRetries", "atomic"),
     settings: SETTINGS,
   },
   {
@@ -214,7 +246,7 @@ export const QUEUE_CONTROL_MUTANTS: readonly Mutant[] = [
     ...intercept("atomic", (command, apply) => {
       const { number, schema } = STORE_COMMANDS.atomic;
       const result = apply(command);
-      if (!isClaimLost(result)) return result;
+      if (readAtomicResult(result)?.rejection !== "claimLost") return result;
       return apply(changed(command, number, schema, (atomic) => ({
         ...atomic,
         claims: atomic.claims!.filter(({ completes }) => !completes),
@@ -247,6 +279,82 @@ export const QUEUE_CONTROL_MUTANTS: readonly Mutant[] = [
       apply(encodeOperation(number, schema, { database: "", checks: [], mutations }));
       return result;
     }),
+    settings: SETTINGS,
+  },
+  {
+    name: "completes-without-writes",
+    summary: "a transaction whose check fails makes no writes, but its job is completed",
+    origin: "drafty 0.4.0, whose workers acknowledged such a job",
+    ...intercept("atomic", (command, apply) => {
+      const { number, schema } = STORE_COMMANDS.atomic;
+      const result = apply(command);
+      if (readAtomicResult(result)?.status !== "checkFailed") return result;
+      apply(changed(command, number, schema, (atomic) => ({ ...atomic, checks: [], mutations: [] })));
+      return result;
+    }),
+    settings: SETTINGS,
+  },
+  {
+    name: "failed-job-completed",
+    summary: "a slow worker completes or revives a job whose outcome already says that it has failed",
+    origin: "drafty 0.4.0",
+    ...withoutRule("finalFailures", "consume"),
+    settings: SETTINGS,
+  },
+  {
+    name: "fence-outlives-delivery",
+    summary: "a lapsed claim fences a write like one that completes its job, even after another delivery",
+    origin: "drafty 0.4.0, whose workers moved a stalled handler's fence to their next claim",
+    ...intercept("atomic", (command, apply, machine) => {
+      const { number, schema } = STORE_COMMANDS.atomic;
+      const hasLapsed = ({ id, claim }: JobClaim) => {
+        const job = findMessage({ machine }, id);
+        return job?.state !== "failed" && job?.lapsedClaims.includes(claim);
+      };
+      return apply(changed(command, number, schema, (atomic) => ({
+        ...atomic,
+        claims: atomic.claims?.filter((claim) => claim.completes || !hasLapsed(claim)) ?? [],
+      })));
+    }),
+    settings: SETTINGS,
+  },
+  {
+    name: "waits-for-last-key",
+    summary: "a job that waits for several outcomes starts when the last in its list has ended",
+    origin: "an index that holds each waiting job under one key",
+    ...intercept("atomic", (command, apply, machine) => {
+      const { number, schema } = STORE_COMMANDS.atomic;
+      // The other keys stay, so that the same enqueues are refused.
+      const isPending = (key: Uint8Array) =>
+        new TextDecoder().decode(machine.view("", key)?.value).includes("pending");
+      const forgetKeys = (mutation: Mutation) => {
+        const message = mutation.kind === "enqueue" ? decodeQueueMessage(mutation.value) : undefined;
+        const keys = message?.after?.filter((key, at, { length }) => at === length - 1 || !isPending(key));
+        return keys
+          ? { ...mutation, value: encodeQueueMessage(message!, message!.controls, undefined, keys) }
+          : mutation;
+      };
+      return apply(
+        changed(command, number, schema, (atomic) => ({
+          ...atomic,
+          mutations: atomic.mutations.map(forgetKeys),
+        })),
+      );
+    }),
+    settings: SETTINGS,
+  },
+  {
+    name: "waiter-not-released",
+    summary: "a job that its worker acknowledges or fails releases none of the jobs that wait for it",
+    origin: "a notification that only some of a job's ends send",
+    ...skipKeys("consume", "put", "ended"),
+    settings: SETTINGS,
+  },
+  {
+    name: "purge-leaves-waiter",
+    summary: "a purge deletes a waiting job, but not its key in the index of waiting jobs",
+    origin: "an index that is outside the purged queue",
+    ...skipKeys("purge", "delete", "waiter"),
     settings: SETTINGS,
   },
 ];

@@ -54,6 +54,20 @@ function createQueueSteps(c: ScenarioContext) {
       const description = `${update.action} the job with the claim ${update.claim}`;
       c.store.submit(description, "consume", { ...CONSUME, updates: [{ ...update, error: "" }] });
     },
+    /** Makes a write that completes a job, or is fenced by it. With `version`, it checks the key first. */
+    write(id: MessageId, claim: number, completes: boolean, version?: number): void {
+      const use = `${completes ? "completing the job with" : "fenced by"} the claim ${claim}`;
+      c.store.submit(
+        `write${version === undefined ? "" : ` if the key has version ${version}`}, ${use}`,
+        "atomic",
+        {
+          database: "",
+          checks: version === undefined ? [] : [{ key: EFFECT.key, version }],
+          mutations: [EFFECT],
+          claims: [{ queue: QUEUE.queue, id, claim, completes, ...NO_JOB_RESULT }],
+        },
+      );
+    },
     startPurge(tenant: string): void {
       const scope = { ...QUEUE, tenant: encodeTenant(tenant), group: new Uint8Array() };
       c.store.start(`purge tenant "${tenant}"`, "purge", { ...scope, state: "any" });
@@ -303,31 +317,61 @@ export const STORE_SCENARIOS = [
     source: "drafty",
   }, (c) => {
     c.elect(1);
-    const { enqueue, claimOne, startPurge } = createQueueSteps(c);
+    const { enqueue, claimOne, write, startPurge } = createQueueSteps(c);
     const [first, second] = OUTCOME_KEYS.map((key) => ({ tenant: "a", outcome: { key, ttlMs: 60_000 } }));
     c.advance(1_000); // for the feature level to be raised
     const id = enqueue("enqueue a job with an outcome", first!);
-    const write = (claim: number, completes: boolean) =>
-      c.store.submit(
-        `write, ${completes ? "completing the job with" : "fenced by"} the claim ${claim}`,
-        "atomic",
-        {
-          database: "",
-          checks: [],
-          mutations: [EFFECT],
-          claims: [{ queue: QUEUE.queue, id, claim, completes, ...NO_JOB_RESULT }],
-        },
-      );
     const lapsed = claimOne(id, 100);
     c.advance(500);
-    write(lapsed, false);
+    write(id, lapsed, false);
     const held = claimOne(id);
-    write(lapsed, false);
-    write(held, true);
-    write(lapsed, true);
+    write(id, lapsed, false);
+    write(id, held, true);
+    write(id, lapsed, true);
     enqueue("enqueue another job with an outcome", second!);
     startPurge("a");
     c.advance(100);
+  }),
+
+  scenario("queue-endings", {
+    nodes: 3,
+    description:
+      "a failed check completes no job, a fence ends with the next delivery, and a failure is final",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    const { enqueue, claimOne, update, write } = createQueueSteps(c);
+    c.advance(1_000); // for the feature level to be raised
+    const id = enqueue("enqueue a job with an outcome", { outcome: { prefix: "outcome/", ttlMs: 60_000 } });
+    const lapsed = claimOne(id, 100);
+    write(id, lapsed, true, 1);
+    c.advance(500);
+    update({ action: "release", id, claim: claimOne(id) });
+    write(id, lapsed, false);
+    update({ action: "failPermanently", id, claim: claimOne(id) });
+    update({ action: "acknowledge", id, claim: lapsed });
+  }),
+
+  scenario("queue-waits", {
+    nodes: 3,
+    description:
+      "a job that waits for two others starts when both have ended, and a purge leaves no wait behind",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    const { enqueue, claim, claimOne, update, startPurge } = createQueueSteps(c);
+    const keys = OUTCOME_KEYS.slice(0, 2);
+    const after = { keys, timeoutMs: 60_000 };
+    c.advance(1_000); // for the feature level to be raised
+    const children = keys.map((key) => {
+      const id = enqueue(`enqueue a job with the outcome "${key}"`, { outcome: { key, ttlMs: 60_000 } });
+      return { id, claim: claimOne(id) };
+    });
+    enqueue('enqueue a job that waits for both, and one of tenant "a"', { after }, { after, tenant: "a" });
+    startPurge("a");
+    update({ action: "failPermanently", ...children[1]! });
+    update({ action: "acknowledge", ...children[0]! });
+    for (let count = 0; count < 6; count++) claim();
   }),
 
   scenario("watch-resumes", {

@@ -6,6 +6,7 @@
  * @module
  */
 import {
+  ATOMIC_RESULT,
   ByteReader,
   type ClaimUpdate,
   computePayloadChecksum,
@@ -13,12 +14,14 @@ import {
   DEFAULT_SETTINGS,
   type JobResult,
   KEY_VALUE_PAIR,
+  MAX_LAPSES,
   type MessageId,
   type Mutation,
   MUTATION_DEFAULTS,
   type SettingChange,
   STORE_COMMANDS,
   type StoreCommands,
+  type SubmitResponse,
 } from "../../packraft/mod.ts";
 import {
   createEnqueue,
@@ -26,13 +29,14 @@ import {
   encodePayload,
   type EnqueueOptions,
 } from "../../src/calls/mod.ts";
-import { QUEUE_STATES, QueueKeys } from "../../src/encodings/mod.ts";
-import { CHECKED_QUEUE } from "../checkers/queue_jobs.ts";
+import { formatMessageId, QUEUE_STATES, QueueKeys } from "../../src/encodings/mod.ts";
+import { CHECKED_QUEUE, decodeRecord } from "../checkers/queue_jobs.ts";
 import type { EventQueue, Random } from "../platform/mod.ts";
 import type { SimClient } from "./client.ts";
 import { encodeOperation } from "./store_client.ts";
 
 const encoder = new TextEncoder();
+const decoder = new TextDecoder();
 export const QUEUE = { database: "", queue: encoder.encode(CHECKED_QUEUE) };
 const TENANTS = ["", "s", "t"];
 const GROUPS = ["", "a", "b"];
@@ -46,8 +50,15 @@ export const CROWD_GROUPS = 100;
 const CROWD_CHANCE = 0.1;
 /** There are few, so that later jobs take them over. */
 export const OUTCOME_KEYS = Array.from({ length: 12 }, (_, at) => `outcome-${at}`);
+const OUTCOME_PREFIX = "outcome/";
+/** More jobs than a command releases (100) when the job that they wait for ends. */
+const FAN_OUT_JOBS = 120;
+const FAN_OUT_CHANCE = 0.1;
+/** The share of the clients that let a job fail by its lapses. */
+const LAPSES_CHANCE = 0.3;
 const EMPTY: Uint8Array = new Uint8Array();
 const NO_SETTINGS = Object.keys(DEFAULT_SETTINGS).map((name) => ({ name, value: 0 }) as SettingChange);
+const ERROR_SUMMARY: JobResult = { json: encoder.encode('"summary"'), error: "" };
 const THINK_MS = 60;
 const ACTIONS: readonly ClaimUpdate["action"][] = [
   ...Array(6).fill("acknowledge"),
@@ -55,7 +66,7 @@ const ACTIONS: readonly ClaimUpdate["action"][] = [
 ];
 
 type Sender = Pick<SimClient, "id" | "submit" | "batch">;
-type Claim = Pick<ClaimUpdate, "id" | "claim">;
+type Claim = Pick<ClaimUpdate, "id" | "claim"> & { readonly outcomeKey?: string | undefined };
 
 /**
  * An enqueue to the checked queue, of a job that is retried once.
@@ -86,6 +97,10 @@ export class QueueClient {
   #ids: MessageId[] = [{ version: 1, position: 0 }];
   /** Of the payloads with which it has enqueued those jobs. A change makes one outdated. */
   readonly #checksums = new WeakMap<MessageId, number>();
+  /** The outcome keys of the last few jobs that it has enqueued with one. */
+  #outcomeKeys = [OUTCOME_KEYS[0]!];
+  /** The version of its last write of `EFFECT`. Those of the other clients make it outdated. */
+  #effectVersion = 0;
   /** Planned actions, which follow each other without a pause. */
   readonly #script: (() => void)[];
   #actionsBeforeScript: number;
@@ -99,6 +114,8 @@ export class QueueClient {
     this.#script = [
       ...random.chance(CROWD_CHANCE) ? this.#planCrowd() : [],
       ...random.chance(FLOOD_CHANCE) ? this.#planFlood() : [],
+      ...random.chance(LAPSES_CHANCE) ? this.#planLapses() : [],
+      ...random.chance(FAN_OUT_CHANCE) ? this.#planFanOut() : [],
     ];
     this.#actionsBeforeScript = 10 + random.below(30);
   }
@@ -125,7 +142,9 @@ export class QueueClient {
     else if (roll < 0.27) {
       this.#enqueue([createJob({}, random.below(MAX_PAYLOAD), this.#pickTarget(roll < 0.25))]);
     } else if (roll < 0.37 && this.#claims.length > 0) this.#useClaim();
-    else if (roll < 0.85) this.#consume();
+    else if (roll < 0.82) this.#consume();
+    else if (roll < 0.845) this.#changeOne(random.pick(["retry", "delete"] as const), random.pick(this.#ids));
+    else if (roll < 0.85) this.#enqueue([{ ...EFFECT, key: encoder.encode(random.pick(this.#outcomeKeys)) }]);
     else if (roll < 0.95) this.#configure(tenant);
     else if (roll < 0.97) {
       const action = random.pick(["retry", "delete"] as const);
@@ -147,15 +166,35 @@ export class QueueClient {
     this.#submit("atomic", { database: "", checks: [], mutations });
   }
 
-  /** Completes a job in a transaction, or fences a write with it, perhaps after it has settled the job. */
+  #changeOne(action: "retry" | "delete", id: MessageId): void {
+    this.#submit("changeMessages", { ...QUEUE, action, state: "any", ids: [id], limit: 1 });
+  }
+
+  /**
+   * Completes a job in a transaction, or fences a write with it, perhaps after it has settled the job. If the
+   * transaction's check fails, the job goes on.
+   */
   #useClaim(): void {
     const random = this.#random;
     const claim = random.pick(random.chance(0.3) ? this.#settledClaims : this.#claims);
     const completes = random.chance(0.5);
     const claims = [{ ...claim, queue: QUEUE.queue, completes, ...this.#randomResult() }];
+    const checks = random.chance(0.3) ? [{ key: EFFECT.key, version: this.#effectVersion }] : [];
+    const handOver = claim.outcomeKey && { outcome: { key: claim.outcomeKey, ttlMs: 60_000 } };
+    const successors = [
+      ...handOver && random.chance(0.7) ? [this.#randomJob(handOver)] : [],
+      ...random.chance(0.4) ? [this.#randomJob()] : [],
+    ];
     if (completes) this.#settle(claim);
-    const mutations = [EFFECT, ...random.chance(0.4) ? [this.#randomJob()] : []];
-    this.#submit("atomic", { database: "", checks: [], mutations, claims });
+    this.#submit(
+      "atomic",
+      { database: "", checks, mutations: [EFFECT, ...successors], claims },
+      (response) => {
+        const { status } = ATOMIC_RESULT.read(new ByteReader(response.result));
+        if (status === "done") this.#effectVersion = response.index;
+        if (status === "checkFailed" && completes) this.#claims.push(claim);
+      },
+    );
   }
 
   #settle(claim: Claim): void {
@@ -171,17 +210,53 @@ export class QueueClient {
     const random = this.#random;
     const until = random.pick(DEDUPLICATION_ENDS);
     const replace = until === "started" && random.chance(0.6);
-    return createJob({
+    const name = random.chance(0.3) ? { prefix: OUTCOME_PREFIX } : { key: random.pick(OUTCOME_KEYS) };
+    const job: EnqueueOptions = {
       tenant: random.pick(TENANTS) || undefined,
       group: random.pick(GROUPS) || undefined,
       priority: random.pick([0, 0, 0, 1, -1]),
       deduplication: random.chance(0.4) ? { id: random.pick(["x", "y"]), until, replace } : undefined,
       delayMs: random.pick([0, 0, 0, 300]),
-      outcome: random.chance(0.25)
-        ? { key: random.pick(OUTCOME_KEYS), ttlMs: random.pick([300, 60_000]) }
-        : undefined,
+      outcome: random.chance(0.3) ? { ...name, ttlMs: random.pick([300, 60_000, 60_000]) } : undefined,
+      keysIfUndelivered: random.chance(0.1) ? ["dead-letter"] : [],
       ...options,
-    }, random.below(MAX_PAYLOAD));
+    };
+    const waits = options === undefined && !replace && random.chance(0.25);
+    return createJob(waits ? this.#addWait(job) : job, random.below(MAX_PAYLOAD));
+  }
+
+  /** Makes a job wait for up to three recent ones, some of which have ended or lost their keys. */
+  #addWait(job: EnqueueOptions): EnqueueOptions {
+    const random = this.#random;
+    const keys = Array.from({ length: 1 + random.below(3) }, () => random.pick(this.#outcomeKeys))
+      .filter((key) => key !== job.outcome?.key);
+    return { ...job, delayMs: undefined, after: { keys, timeoutMs: random.pick([500, 60_000, 60_000]) } };
+  }
+
+  /** The steps with which a job fails by its lapses. It keeps those claims, and so uses them late. */
+  #planLapses(): (() => void)[] {
+    const job = () =>
+      this.#randomJob({ priority: 3, group: undefined, deduplication: undefined, delayMs: 0 });
+    const claim = () =>
+      this.#submit("consume", { ...this.#createConsume(1), acceptsSuspect: true, ttlMs: 1 });
+    return [() => this.#enqueue([job()]), ...Array(MAX_LAPSES).fill(claim)];
+  }
+
+  /** The steps with which a job ends that has more waiters than one command releases. Its key may be taken again. */
+  #planFanOut(): (() => void)[] {
+    const random = this.#random;
+    const key = random.pick(OUTCOME_KEYS);
+    const child = createJob({ tenant: "f", delayMs: 60_000, outcome: { key, ttlMs: 60_000 } });
+    const waiter = createJob({ tenant: "f", group: "a", after: { keys: [key], timeoutMs: 60_000 } });
+    return [
+      () => this.#enqueue([child, ...Array(FAN_OUT_JOBS).fill(waiter)]),
+      () => {
+        this.#changeOne("delete", this.#ids[0]!);
+        if (random.chance(0.5)) this.#enqueue([child]);
+      },
+      () => this.#consume(),
+      () => this.#submit("purge", { ...QUEUE, tenant: encoder.encode("f"), group: EMPTY, state: "any" }),
+    ];
   }
 
   /**
@@ -265,38 +340,60 @@ export class QueueClient {
     const updates = (this.#claims.length > 0 ? [random.pick(this.#claims)] : []).map((claim): ClaimUpdate => {
       const action = random.pick(ACTIONS);
       if (action !== "extend") this.#settle(claim);
-      return { ...claim, action, error: "", ...action === "postpone" && { delayMs: 200 } };
+      return { ...claim, action, error: "expected", ...action === "postpone" && { delayMs: 200 } };
     });
-    const hasResult = updates[0]?.action === "acknowledge" && random.chance(0.5);
-    const idle = { consumer: this.#client.id, idleMs: 0, idleVersion: 0 };
-    this.#submit("consume", {
-      ...QUEUE,
-      ...idle,
-      updates,
-      results: hasResult ? [{ position: 0, ...this.#randomResult() }] : [],
-      limit,
-      acceptsSuspect: random.chance(0.3),
-      ttlMs: random.pick([100, 2_000]),
-    });
+    const action = updates[0]?.action;
+    const result = action === "acknowledge"
+      ? this.#randomResult()
+      : action === "fail"
+      ? ERROR_SUMMARY
+      : undefined;
+    const results = result && random.chance(0.5) ? [{ position: 0, ...result }] : [];
+    this.#submit("consume", { ...this.#createConsume(limit), updates, results });
   }
 
-  #submit<Name extends keyof StoreCommands>(name: Name, fields: StoreCommands[Name]): void {
+  #createConsume(limit: number): StoreCommands["consume"] {
+    const random = this.#random;
+    const idle = { consumer: this.#client.id, idleMs: 0, idleVersion: 0 };
+    const ttlMs = random.pick([100, 2_000]);
+    return { ...QUEUE, ...idle, updates: [], limit, acceptsSuspect: random.chance(0.3), ttlMs };
+  }
+
+  #submit<Name extends keyof StoreCommands>(
+    name: Name,
+    fields: StoreCommands[Name],
+    onResult?: (response: SubmitResponse) => void,
+  ): void {
     const { number, schema } = STORE_COMMANDS[name];
     this.#inFlight++;
     this.#client.submit(encodeOperation(number, schema, fields), (response) => {
       if (--this.#inFlight === 0) this.start();
       if (response === "unknown") return;
-      if (response.type === "SubmitResponse" && "mutations" in fields && fields.mutations[0] !== EFFECT) {
-        const id = { version: response.index, position: 0 };
-        this.#ids = [id, ...this.#ids.slice(0, 3)];
-        this.#checksums.set(id, computePayloadChecksum(decodeQueueMessage(fields.mutations[0]!.value)!));
+      if (response.type === "SubmitResponse") {
+        onResult?.(response);
+        if ("mutations" in fields && fields.mutations[0]!.kind === "enqueue") {
+          this.#remember({ version: response.index, position: 0 }, fields.mutations[0]!);
+        }
       }
       if (response.type !== "ClaimResponse") return;
       for (const message of response.messages) {
-        const { key } = KEY_VALUE_PAIR.read(new ByteReader(message));
-        this.#ids.push(QueueKeys.parseId(key));
-        this.#claims.push({ id: QueueKeys.parseId(key), claim: response.index });
+        const { key, value } = KEY_VALUE_PAIR.read(new ByteReader(message));
+        const id = QueueKeys.parseId(key);
+        const outcome = decodeRecord(value).controls?.outcome;
+        this.#ids.push(id);
+        this.#claims.push({ id, claim: response.index, outcomeKey: outcome && decoder.decode(outcome.key) });
       }
     });
+  }
+
+  /** Notes a job that it has tried to enqueue, for later actions. */
+  #remember(id: MessageId, { value }: Mutation): void {
+    const message = decodeQueueMessage(value)!;
+    const outcome = message.controls?.outcome;
+    this.#ids = [id, ...this.#ids.slice(0, 3)];
+    this.#checksums.set(id, computePayloadChecksum(message));
+    if (outcome === undefined) return;
+    const key = decoder.decode(outcome.key) + (outcome.isPrefix ? formatMessageId(id) : "");
+    this.#outcomeKeys = [key, ...this.#outcomeKeys.slice(0, 2)];
   }
 }

@@ -1,7 +1,8 @@
 /** `QueueChecker` on one store, whose entries often combine expiries with a command. */
 import { assertEquals, assertGreater } from "@std/assert";
-import { type Consume, FEATURE_LEVELS, LEVEL, splitBatch } from "../../../packraft/mod.ts";
+import { type Consume, FEATURE_LEVELS, LEVEL, MAX_LAPSES, splitBatch } from "../../../packraft/mod.ts";
 import { QueueChecker } from "../../../sim/checkers/queue_checker.ts";
+import { findMessage } from "../../../sim/checkers/queue_jobs.ts";
 import { createJob, QUEUE } from "../../../sim/workload/queue_client.ts";
 import { LogRecorder } from "../../fixtures/log_recorder.ts";
 import { runQueueWorkload } from "../../fixtures/queue_workload.ts";
@@ -14,17 +15,19 @@ function createCheckedLog(featureLevel: number) {
   const checker = new QueueChecker();
   const apply = store.apply.bind(store);
   checker.attach(store);
-  store.apply = (entry) =>
-    apply(entry, (_, result) => checker.onApplied(splitBatch(entry)[0]!, result, store));
+  store.apply = (entry, onApplied) =>
+    apply(entry, (index, result) => {
+      checker.onApplied(splitBatch(entry)[0]!, result, store);
+      onApplied?.(index, result);
+    });
   log.setMembers(store.configuration!.members, FEATURE_LEVELS.slice(0, featureLevel));
-  return { log, checker };
+  const consume = (fields: Partial<Consume>, passedMs = 0) =>
+    log.submitBatch([encodeStoreCommand("consume", consumeFields({ ...QUEUE, ...fields }))], passedMs);
+  return { log, checker, consume };
 }
 
 Deno.test("a claim that lapses and is extended in one entry uses its tenant's turn", () => {
-  const { log, checker } = createCheckedLog(FEATURE_LEVELS.length);
-  const consume = (fields: Partial<Consume>, passedMs = 0) =>
-    log.submitBatch([encodeStoreCommand("consume", consumeFields({ ...QUEUE, ...fields }))], passedMs);
-
+  const { log, checker, consume } = createCheckedLog(FEATURE_LEVELS.length);
   log.submit(atomic(["s", "s", "t", "t"].map((tenant) => createJob({ tenant }))));
   const id = { version: log.version, position: 0 };
   consume({ limit: 1, ttlMs: 100 });
@@ -34,6 +37,27 @@ Deno.test("a claim that lapses and is extended in one entry uses its tenant's tu
   // "t" gets its second job, although "s" has had no new claim since the first.
   consume({ limit: 1 });
   assertEquals([checker.counts.starts, checker.counts.contestedTurns], [4, 3]);
+});
+
+Deno.test("a job that has failed by its lapses comes back only at an older level, or if nobody was told", () => {
+  const outcome = { key: "outcome", ttlMs: 60_000 };
+  for (
+    const [level, options, state] of [
+      [LEVEL.finalFailures, {}, "delayed"],
+      [LEVEL.finalFailures, { outcome }, "failed"],
+      [LEVEL.finalFailures, { keysIfUndelivered: ["dead"] }, "failed"],
+      [LEVEL.finalFailures - 1, { outcome }, "delayed"],
+    ] as const
+  ) {
+    const { log, consume } = createCheckedLog(level);
+    log.submit(atomic([createJob(options)]));
+    const id = { version: log.version, position: 0 };
+    for (let count = 0; count < MAX_LAPSES; count++) {
+      consume({ limit: 1, acceptsSuspect: true, ttlMs: 100 }, 100);
+    }
+    consume({ limit: 0, updates: [{ action: "fail", id, claim: log.version, error: "" }] }, 100);
+    assertEquals(findMessage(log.store, id)?.state, state);
+  }
 });
 
 // The simulator reaches the latest feature level before its first job, so only this test raises the level
