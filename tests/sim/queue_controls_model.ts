@@ -3,8 +3,7 @@
  * purges, repairs and suspects. `QueueChecker` checks each command in the log. This checks what the handlers
  * see, and that the queue drains, which it does only if the store wakes a worker whenever a job can start.
  */
-import { assert, assertEquals } from "@std/assert";
-import { QUEUE_DATABASE } from "../../packraft/mod.ts";
+import { assertEquals } from "@std/assert";
 import { pause, type Queue, RetryLaterError } from "../../src/client/mod.ts";
 import { CHECKED_QUEUE } from "../../sim/checkers/queue_jobs.ts";
 import type { Mutant } from "../../sim/mutant.ts";
@@ -13,12 +12,14 @@ import { CROWD_GROUPS, FLOOD_JOBS } from "../../sim/workload/queue_client.ts";
 import type { World } from "../../sim/world.ts";
 import {
   Application,
+  checkNoKeysLeft,
   createQueueWorld,
   DRAIN_LIMIT_MS,
   type Faults,
   FAULTS_MS,
   finishRun,
   TTL_MS,
+  waitForLevel,
 } from "./queue_world.ts";
 
 const SMALL_TENANT = "small";
@@ -266,7 +267,8 @@ class ControlsRun {
     }
   }
 
-  async checkOutcomes({ client, platform }: Application): Promise<void> {
+  async checkOutcomes(producer: Application): Promise<void> {
+    const { client, platform } = producer;
     const queue = client.queue<number>(CHECKED_QUEUE);
     for (;; await pause(platform, 500)) {
       const { ready, waiting, delayed, claimed, failed } = await queue.stats();
@@ -287,9 +289,7 @@ class ControlsRun {
     });
     await queue.tenant(SMALL_TENANT).configure({ ...noLimits, maxJobs: null });
     await pause(platform, 1_500); // for the timed pauses to end
-    for await (const { keyTuple: [, , kind] } of client.database(QUEUE_DATABASE).list()) {
-      assert([undefined, "activity", "idle", "wake"].includes(kind as string), `a "${kind}" key is left`);
-    }
+    await checkNoKeysLeft(producer);
   }
 }
 
@@ -299,13 +299,6 @@ async function repairFailed(queue: Queue<number>): Promise<void> {
     if (message >= 0) await queue.update(id, Math.floor(message) + REPAIRED);
   }
   await queue.retryAll();
-}
-
-/** A new cluster accepts the controls only once every member has been reachable, which a fault can delay. */
-async function waitForLevel({ client, platform }: Application): Promise<void> {
-  while (!await client.queue(CHECKED_QUEUE).resume().then(() => true, () => false)) {
-    await pause(platform, 200);
-  }
 }
 
 /** Throws if the model is violated. Resolves to how often the rarer cases happened. */

@@ -1,7 +1,9 @@
 /** The simulated cluster and client processes that the queue models share. */
-import { assertEquals } from "@std/assert";
-import { Client, type Queue, RpcCalls, RpcClient } from "../../src/client/mod.ts";
+import { assert, assertEquals } from "@std/assert";
+import { QUEUE_DATABASE } from "../../packraft/mod.ts";
+import { Client, pause, type Queue, RpcCalls, RpcClient } from "../../src/client/mod.ts";
 import { addressAt } from "../../sim/bootstrap.ts";
+import { CHECKED_QUEUE } from "../../sim/checkers/queue_jobs.ts";
 import type { Mutant } from "../../sim/mutant.ts";
 import { HEALTHY_NETWORK } from "../../sim/platform/network.ts";
 import { advanceAsync, prepareRun } from "../../sim/run.ts";
@@ -102,6 +104,20 @@ export function createQueueWorld(seed: number, faults: Faults, mutant?: Mutant):
   });
   world.queue.at(FAULTS_MS, () => world.healCore(world.nodes));
   return world;
+}
+
+/** A new cluster accepts the controls only once every member has been reachable, which a fault can delay. */
+export async function waitForLevel({ client, platform }: Application): Promise<void> {
+  while (!await client.queue(CHECKED_QUEUE).resume().then(() => true, () => false)) {
+    await pause(platform, 200);
+  }
+}
+
+/** Throws unless the queues, which are empty, have only the keys of their statistics and idle workers. */
+export async function checkNoKeysLeft({ client }: Application): Promise<void> {
+  for await (const { keyTuple: [, , kind] } of client.database(QUEUE_DATABASE).list()) {
+    assert([undefined, "activity", "idle", "wake"].includes(kind as string), `a "${kind}" key is left`);
+  }
 }
 
 /** Advances the world until `work` has ended, and throws if the run has had any problem. */
