@@ -125,13 +125,13 @@ export class OutcomesModel {
   #isRight({ job, firstId }: Outcome, state: OutcomeState, text: string, store: Store): boolean {
     const actual = JSON.parse(text);
     const hasDetails = this.#jobs.featureLevel >= LEVEL.outcomeDetails;
-    const hasEndTime = hasDetails && state !== "pending";
+    const endedAtMs = hasDetails && state !== "pending" ? store.time.timeMs : undefined;
     const error = hasDetails && state === "failed" ? job.reportedError : undefined;
     return actual.state === state && actual.id === formatMessageId(job.id) &&
       (JSON.stringify(actual.result) ?? "") === (job.result ?? "") &&
       actual.firstId === (hasDetails ? firstId : undefined) &&
       actual.queue === (hasDetails ? CHECKED_QUEUE : undefined) &&
-      actual.endedAt === (hasEndTime ? new Date(store.time.timeMs).toISOString() : undefined) &&
+      (actual.endedAt && Temporal.Instant.from(actual.endedAt).epochMilliseconds) === endedAtMs &&
       (error === undefined || actual.error === error);
   }
 
