@@ -118,8 +118,8 @@ const WRITES: Record<string, Write> = {
 
 /** The other methods: they only read, or their writes depend on a response. */
 const OTHERS: Record<keyof Handles, string> = {
-  client: "close count database databases elect get getMany getRanges list lock lockHolder observe queue " +
-    "tryLock update waitForOutcome watch",
+  client: "close count database databases elect get getMany getOutcomes getRanges list lock lockHolder " +
+    "observe queue tryLock update waitForOutcome watch",
   admin: "backup leases locks queues",
   history: "changes status",
   queue: "get groups list listen settings stats tenant tenants",
