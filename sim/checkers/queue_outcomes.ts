@@ -13,6 +13,17 @@ import type { SweepsModel } from "./queue_sweeps.ts";
 const decoder = new TextDecoder();
 /** The `firstId` of an outcome whose hand-overs were not recorded. It is before every job's id. */
 const UNKNOWN_FIRST_ID = formatMessageId({ version: 0, position: 0 });
+/** Formats a Unix time with the digits of ISO 8601. Some of the playground's browsers lack `Temporal`. */
+const UTC_TIME = new Intl.DateTimeFormat("sv-SE", {
+  timeZone: "UTC",
+  year: "numeric",
+  month: "2-digit",
+  day: "2-digit",
+  hour: "2-digit",
+  minute: "2-digit",
+  second: "2-digit",
+  fractionalSecondDigits: 3,
+});
 
 type OutcomeState = "pending" | "completed" | "failed" | "cancelled";
 
@@ -125,13 +136,13 @@ export class OutcomesModel {
   #isRight({ job, firstId }: Outcome, state: OutcomeState, text: string, store: Store): boolean {
     const actual = JSON.parse(text);
     const hasDetails = this.#jobs.featureLevel >= LEVEL.outcomeDetails;
-    const endedAtMs = hasDetails && state !== "pending" ? store.time.timeMs : undefined;
+    const endedAt = hasDetails && state !== "pending" ? UTC_TIME.format(store.time.timeMs) : undefined;
     const error = hasDetails && state === "failed" ? job.reportedError : undefined;
     return actual.state === state && actual.id === formatMessageId(job.id) &&
       (JSON.stringify(actual.result) ?? "") === (job.result ?? "") &&
       actual.firstId === (hasDetails ? firstId : undefined) &&
       actual.queue === (hasDetails ? CHECKED_QUEUE : undefined) &&
-      (actual.endedAt && Temporal.Instant.from(actual.endedAt).epochMilliseconds) === endedAtMs &&
+      toDigits(actual.endedAt) === toDigits(endedAt) &&
       (error === undefined || actual.error === error);
   }
 
@@ -141,4 +152,8 @@ export class OutcomesModel {
     // A purge writes the outcome when it frees the job's space.
     return job.isGone && !this.#sweeps.isUnfreed(job) ? "cancelled" : "pending";
   }
+}
+
+function toDigits(time: string | undefined): string | undefined {
+  return time?.replace(/\D/g, "");
 }

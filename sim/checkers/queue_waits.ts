@@ -87,8 +87,11 @@ export class WaitsModel {
     if (job.now.dueMs <= store.time.timeMs || keys.some((key) => this.#outcomes.isPending(key) !== "no")) {
       return void this.#endedTicks.delete(job);
     }
-    if (!this.#endedTicks.has(job)) this.counts.slicedReleases++;
-    if (this.#tickCount - this.#endedTicks.getOrInsert(job, this.#tickCount) < MAX_TICKS) return;
+    if (!this.#endedTicks.has(job)) {
+      this.counts.slicedReleases++;
+      this.#endedTicks.set(job, this.#tickCount);
+    }
+    if (this.#tickCount - this.#endedTicks.get(job)! < MAX_TICKS) return;
     this.#jobs.fail("queue-waits", `left job ${formatId(job.id)} waiting, although its keys have ended`);
   }
 
