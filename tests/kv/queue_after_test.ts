@@ -270,6 +270,20 @@ Deno.test("a job with many keys counts as many steps of a log entry", async () =
   assertEquals([first, await store.countReady()], [0, 4]);
 });
 
+Deno.test("a job moves to another key only a few times, even if its children end in reverse", async () => {
+  const store = new Store();
+  const keys = Array.from({ length: 64 }, (_, at) => `key${at}`);
+  const children = [];
+  for (const key of keys) children.push(await store.startChild(key));
+  await store.addParent(after(...keys));
+  const waiterKeys = new Set<string>();
+  for (const child of children.toReversed()) {
+    waiterKeys.add(store.listKeys().filter((key) => key[2] === "waiter").join());
+    await child.settle("acknowledge");
+  }
+  assertEquals([waiterKeys.size, await store.countReady()], [7, 1]);
+});
+
 Deno.test("a small transaction releases few waiters, since one log entry can have many such", async () => {
   const store = new Store();
   const child = await store.startChild("key");

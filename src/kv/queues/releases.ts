@@ -62,11 +62,12 @@ export function examineWaiter(
   if (keys.length / KEYS_PER_STEP > maxSteps) return Infinity;
   index.delete(index.keys.ended(key));
   index.delete(index.keys.waiter(key, id));
-  // Every key is checked, because a failed job may have been retried. Jobs tend to end in order, so the last
-  // pending key is the one most likely to end last.
-  const position = keys.findLastIndex((each) => isPending(state, database, each));
+  // Every key is checked, because a failed job may have been retried. Whether the jobs end in order or in
+  // reverse, half of them will have ended with the middle one, so the waiter moves only a few times.
+  const pending = keys.keys().filter((at) => isPending(state, database, keys[at]!)).toArray();
+  const position = pending[pending.length >> 1];
   let copiedBytes = keys.reduce((sum, { length }) => sum + length, 0);
-  if (position >= 0) startWaiting(state, entries, id, { keys, position });
+  if (position !== undefined) startWaiting(state, entries, id, { keys, position });
   else copiedBytes += transitions.release(id);
   // The next waiter comes after whatever has expired so far, such as lapsed claims and other "ended" keys.
   notifyWaiters(state, index, key);

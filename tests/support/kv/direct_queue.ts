@@ -141,10 +141,15 @@ export class DirectQueue extends StoreCalls {
 
   /** The kinds of keys that the queue has. */
   listParts(): unknown[] {
+    return [...new Set(this.listKeys().map((key) => key[2]))];
+  }
+
+  /** The keys of all queues. The third part of each is its kind. */
+  listKeys(): (readonly unknown[])[] {
     const { machine } = this;
     const range = { from: bytes(""), before: bytes(""), limit: 0, reverse: false, select: "keys" } as const;
     const pages = machine.query(encodeQuery("read", { database: QUEUE_DATABASE, ranges: [range] }));
     const keys = decodeReadResults(pages).flatMap(({ entries }) => entries);
-    return [...new Set(keys.map(({ key }) => decodeTupleKey(key)[2]))];
+    return keys.map(({ key }) => decodeTupleKey(key));
   }
 }
