@@ -68,3 +68,7 @@ export function checkEntries<T>(typed: Entry<Report>, untyped: Entry, generic: E
   const _wider: Entry[] = [typed, generic];
   return generic.json();
 }
+
+export async function readAnything<T>(client: Client): Promise<T | undefined> {
+  return (await client.get<T>("key"))?.json();
+}
