@@ -51,7 +51,9 @@ export function formatWait(
 }
 
 function formatPendingKeys(database: string, keys: readonly Key[]): string {
-  if (keys.length === 0) return "None of the outcomes that it waits for is pending any more.";
+  if (keys.length === 0) {
+    return "None of its outcomes is pending, so it starts when the jobs that had their keys have ended, or at its timeout.";
+  }
   const names = keys.slice(0, MAX_NAMED_KEYS).map((key) => quoteKey(database, keyBytes(database, key)));
   if (keys.length > names.length) names.push(`${keys.length - names.length} more`);
   return `It waits for ${formatCount(keys.length, "pending outcome")}, or else its timeout: ${

@@ -120,7 +120,7 @@ export function checkOwner(database: string, key: Uint8Array, outcome: OutcomeFi
     `job ${outcome.id} has taken the key ${
       quoteKey(database, key)
     } from job ${id}, whose outcome is therefore ` +
-      "unknown; use an outcome prefix, which gives each job its own key",
+      "unknown; give each job its own key with an outcome prefix, or enqueue a successor together with complete(job)",
     "keyTaken",
   );
 }

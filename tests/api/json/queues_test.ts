@@ -488,7 +488,7 @@ testOnLoopback(
       [{ after: { ...after, keys: ["shop/typo"] } }, "rejected", '"shop/typo" does not'],
       [{ after: { keys: after.keys } }, "badRequest", "after.timeout_ms"],
       [{ after: { timeout_ms: 1 } }, "badRequest", "after.keys"],
-      [{ after, delay_ms: 1 }, "badRequest", "mutually exclusive"],
+      [{ after, delay_ms: 1 }, "badRequest", "cannot have a delay"],
     ] as const;
     for (const [fields, expected, text] of refused) {
       const { code, error } = await post("b/messages", { json: 1, ...fields });

@@ -523,7 +523,7 @@ virtualTest("after needs keys and a timeout, and excludes what would contradict 
     ...[undefined, 0, NaN, Infinity].map((
       timeoutMs,
     ): [unknown, string] => [{ after: { keys: [], timeoutMs } }, "after.timeoutMs"]),
-    [{ after, delayMs: 0 }, "after and delayMs"],
+    [{ after, delayMs: 0 }, "cannot have a delay"],
     [{ after, deduplication: { id: "d", until: "started", replace: true } }, "omit replace"],
     [{ after, outcome: { key: "key", ttlMs: 1 } }, 'own outcome key "key"'],
   ];
