@@ -10,7 +10,8 @@
  * Every process, of any release, writes with a compare-and-swap of `last`, so no two enqueue the same run.
  *
  * A deployment is the patterns that a client runs side by side. A start adds its deployment, and a run
- * removes the older ones. A pattern that is left in none has been replaced, and does not catch up.
+ * removes the older ones, though a late run keeps those that have its pattern. A pattern that is left in none
+ * has been replaced, and does not catch up.
  *
  * @module
  */
@@ -43,7 +44,7 @@ interface PatternProgress extends Pattern {
 
 interface Deployment {
   readonly patternIds: string[];
-  /** The latest time at which it is known to have been up. */
+  /** A time at which it was up: its last start, or its last punctual run. */
   readonly seenAt: string;
 }
 
@@ -86,8 +87,11 @@ export class CronProgress {
     private readonly deployments: Deployment[],
   ) {}
 
-  /** The time after which this call looks for its next run. It does not catch up from before a return. */
-  get upTo(): string {
+  /**
+   * The time after which this call looks for its next run. It does not catch up from before a return. The
+   * stored `upTo` stays behind, because a process that was up for an earlier run may still enqueue it.
+   */
+  get resumeAfter(): string {
     const { own: { upTo, returnedAt = "" }, call: { startedAt } } = this;
     return latest(upTo, returnedAt < startedAt ? returnedAt : startedAt);
   }
@@ -118,6 +122,7 @@ export class CronProgress {
     // A time that matches two patterns runs once.
     const twin = this.others.find((other) => hasEnqueued(other, dueAt));
     if (twin !== undefined) {
+      // Keep where the twin sent this run, if that is known, so that another destination can be reported.
       const enqueued = twin.enqueued && twin.enqueued.dueAt >= dueAt
         ? { ...twin.enqueued, dueAt }
         : undefined;
