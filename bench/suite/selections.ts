@@ -26,6 +26,7 @@ export const SELECTIONS: Readonly<Record<string, Selection>> = {
       "3 nodes: process, concurrency 10",
       "BullMQ, always",
     ]],
+    ["The same, one at a time", "BullMQ", ["queues", "3 nodes: process, concurrency 1", "BullMQ, always"]],
   ],
   "own-clients": [
     ["Put, one at a time", "etcd", ["native", "Put, 1 client, p50"]],
