@@ -44,7 +44,7 @@ export type ClientErrorCode =
  * that stopped partway reports the problem of its last write, but must not say that nothing was changed.
  */
 export interface MessageParts {
-  /** What had already taken effect, such as "deleting 250 messages". */
+  /** What had already taken effect, such as "deleting 250 jobs". */
   readonly done?: string;
   /** What went wrong. */
   readonly problem: string;

@@ -1,7 +1,7 @@
 /**
  * Errors of operations that take several writes, such as a purge or an import.
  *
- * Suppose that a purge deletes 250 messages, and its second write finds no leader. That write's error says
+ * Suppose that a purge deletes 250 jobs, and its second write finds no leader. That write's error says
  * that it had no effect, which is true of the write but not of the purge.
  *
  * @module
@@ -16,7 +16,7 @@ type ErrorClass = new (message: MessageParts, reason: string) => ClientError;
  * itself is not modified, since other calls may share it. If `error` is not a `ClientError`, or already has
  * `mayHaveTakenEffect` set, it is returned unchanged.
  *
- * @param done what has taken effect, such as "deleting 250 messages"
+ * @param done what has taken effect, such as "deleting 250 jobs"
  */
 export function asPartlyDone(error: unknown, done: string): unknown {
   if (!(error instanceof ClientError) || error.mayHaveTakenEffect) return error;

@@ -32,7 +32,7 @@ const MAX_COUNT = 1_000_000_000;
 const MAX_WINDOW_SECONDS = 31_622_400;
 const MAX_RETENTION_DAYS = 36_525;
 const MAX_PAUSE_MINUTES = 527_040;
-const ISOLATION = "suspects make workers run one job at a time";
+const ISOLATION = "suspects (jobs whose claims keep lapsing) make workers run one job at a time";
 
 /** @param {QueueName} queue */
 export function formatName({ db, name }) {

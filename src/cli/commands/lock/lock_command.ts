@@ -63,7 +63,7 @@ flock(1), and those in drafty's session. The rest are left running, unless a sig
 
 Exits with the program's exit code, 8 if the wait timed out, or 9 if the lock was lost. When the lock is
 lost, the program and its descendants receive SIGTERM, then SIGKILL. If drafty dies, even by SIGKILL, a
-guard process kills them. Other signals are forwarded.
+guard process kills them. Other signals are forwarded, except a hangup under nohup.
 
 The program can outlive the lock if drafty is stopped (SIGSTOP), or if the guard is killed too.
 
@@ -242,8 +242,9 @@ function startGuard(cleanup: AsyncDisposableStack): ProcessGuard {
 }
 
 function start({ program, args }: CommandLine, token: string, guard: ProcessGuard): Deno.ChildProcess {
-  // A child of Deno does not inherit an ignored SIGHUP. `nohup` would redirect a terminal, and a shell drops
-  // variables with names such as `log.level`.
+  // Once Deno listens for SIGHUP, a child no longer inherits that it is ignored, so a wrapper ignores it
+  // again. That is `nohup`, because a shell drops variables such as `log.level`, unless `nohup` would
+  // redirect a terminal.
   const hasTerminal = [Deno.stdin, Deno.stdout, Deno.stderr].some((stream) => stream.isTerminal());
   const nohup = hasTerminal ? [SHELL, "-c", `trap '' HUP; exec "$@"`, "drafty"] : ["nohup"];
   const [executable = "", ...rest] = [...isHangupIgnored ? nohup : [], program, ...args];
