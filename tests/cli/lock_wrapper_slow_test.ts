@@ -295,6 +295,14 @@ if (clusterFolder === undefined) {
       assertEquals((await wrapper.child.status).code, 7);
     });
 
+    await t.step("under nohup, it needs no PATH, and a missing program is a usage error", async () => {
+      for (const [program, code] of [["/bin/sh", 7], ["/no/such/program", 2]] as const) {
+        const command = lockCommand(["lock"], "exit 7").with(-3, program);
+        await using wrapper = startCommand(folder, ["nohup", "env", "PATH=/nowhere", ...command]);
+        assertEquals((await wrapper.child.status).code, code);
+      }
+    });
+
     await t.step("a command without signal handling of its own survives under nohup too", async () => {
       const { program, args } = programCommand(["client", "watch", "unused", "--timeout", "60s"]);
       await using watch = startReporting(folder, ["nohup", program, ...args.toSpliced(1, 0, "--allow-run")]);

@@ -17,7 +17,7 @@ import { openDatabase } from "../client/connection.ts";
 import { DescendantMarker } from "./descendant_marker.ts";
 import { LockPipe } from "./lock_pipe.ts";
 import { ProcessGuard } from "./process_guard.ts";
-import { SHELL } from "./process_tree.ts";
+import { runShellSync, SHELL } from "./process_tree.ts";
 import { type OrphanPolicy, type ProgramListener, RunningProgram } from "./running_program.ts";
 import { SignalRelay } from "./signal_relay.ts";
 import { requirePosix } from "../../../platform/operating_system.ts";
@@ -241,13 +241,24 @@ function startGuard(cleanup: AsyncDisposableStack): ProcessGuard {
   }
 }
 
-function start({ program, args }: CommandLine, token: string, guard: ProcessGuard): Deno.ChildProcess {
-  // Once Deno listens for SIGHUP, a child no longer inherits that it is ignored, so a wrapper ignores it
-  // again. That is `nohup`, because a shell drops variables such as `log.level`, unless `nohup` would
-  // redirect a terminal.
+/** Prints the path of nohup, if the program $1 exists. */
+const FIND_NOHUP = `case $1 in */*) [ -f "$1" ] && [ -x "$1" ] ;; *) command -v -- "$1" >/dev/null ;; esac &&
+  command -v nohup`;
+
+/**
+ * Returns the words that make `program` ignore SIGHUP, which it no longer inherits once Deno listens for
+ * that. There are none for a program that cannot run, so that starting it fails as usual.
+ */
+function findHangupWrapper(program: string): string[] {
+  const nohup = runShellSync(FIND_NOHUP, [program])?.trim();
+  if (!nohup) return [];
+  // A shell drops variables with names such as `log.level`, but nohup would redirect a terminal.
   const hasTerminal = [Deno.stdin, Deno.stdout, Deno.stderr].some((stream) => stream.isTerminal());
-  const nohup = hasTerminal ? [SHELL, "-c", `trap '' HUP; exec "$@"`, "drafty"] : ["nohup"];
-  const [executable = "", ...rest] = [...isHangupIgnored ? nohup : [], program, ...args];
+  return hasTerminal ? [SHELL, "-c", `trap '' HUP; exec "$@"`, "drafty"] : [nohup];
+}
+
+function start({ program, args }: CommandLine, token: string, guard: ProcessGuard): Deno.ChildProcess {
+  const [executable = "", ...rest] = [...isHangupIgnored ? findHangupWrapper(program) : [], program, ...args];
   try {
     return guard.marker.spawn(executable, {
       args: rest,
