@@ -205,6 +205,15 @@ testOnLoopback("lease revoke --owner hands no lock to the owner's waiters", asyn
   assertEquals(events.map(({ key }) => key), [waiter!.key]);
 });
 
+testOnLoopback("with --json, a sum that is out of range has its key", async () => {
+  await using node = await HttpNode.start();
+  const options = ["--max=0", "--json", `--server=127.0.0.1:${node.clientPort}`, "--timeout=1m"];
+  const readKey = async (...key: string[]) =>
+    JSON.parse((await runWith({}, "increment", ...key, ...options)).err).key;
+  assertEquals(await readKey("stock"), "stock");
+  assertEquals(await readKey('["a",{"bigint":"1"}]', "--db=shop"), ["a", { bigint: "1" }]);
+});
+
 testOnLoopback("queue retry says whether it got too little or too much", async () => {
   const retry = (...words: string[]) => runWith({}, "queue", "retry", "mail", ...words);
   assertMatch((await retry()).err, /requires a job ID, or --all/);
