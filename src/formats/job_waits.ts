@@ -43,6 +43,8 @@ export function formatWait(
       return `It waits behind job ${wait.ahead.id} in ${name("group")}, ${AHEAD_STATES[wait.ahead.state]}.`;
     case "suspect":
       return "It is a suspect: its claims have lapsed repeatedly, so it waits for a worker that can run it alone.";
+    case "isolation":
+      return "It waits because a worker takes no other job beside a suspect, a job whose claims keep lapsing.";
     case "worker":
       return "It waits for a worker: none is running or waiting for a job of this queue.";
     case "turn":

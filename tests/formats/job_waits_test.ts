@@ -18,6 +18,7 @@ const WAITS: Record<JobWait["reason"], readonly object[]> = {
   suspect: [{}],
   worker: [{}],
   turn: [{}],
+  isolation: [{}],
 };
 
 Deno.test("every reason has a sentence that names its cause", () => {

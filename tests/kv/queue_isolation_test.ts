@@ -120,3 +120,13 @@ Deno.test("a job that a claim gets as a suspect says so, even if a lapse has bee
     );
   }
 });
+
+Deno.test("a job that a suspect holds back says so", async () => {
+  const store = new Store();
+  await store.addSuspect();
+  const suspect = await store.startSuspect();
+  const id = await store.add("new");
+  assertEquals((await store.queue.find(id))?.waitsFor, { reason: "isolation" });
+  await suspect.settle("acknowledge");
+  assertEquals((await store.queue.find(id))?.waitsFor, { reason: "worker" });
+});

@@ -28,7 +28,7 @@ const GROUPS = [undefined, "g", "h"];
 const NEW_ACTIONS = ["debounce", "update", "configureTenant", "pause", "purge", "reload"];
 const OUTCOME_KEYS = ["x", "y", "z"];
 /** The reasons of a job that a claim may get. */
-const FREE_REASONS: unknown[] = ["suspect", "worker", "turn"];
+const FREE_REASONS: unknown[] = ["suspect", "isolation", "worker", "turn"];
 
 interface Job {
   readonly id: string;
@@ -252,7 +252,7 @@ class Run {
     const claimed = await this.#claimAll(copy);
     for (const [id, isSuspect] of claimed) {
       const reason = waits.get(id)?.reason;
-      assert(isSuspect ? reason === "suspect" : reason === "worker" || reason === "turn", `${id}: ${reason}`);
+      assert(FREE_REASONS.includes(reason) && isSuspect === (reason === "suspect"), `${id}: ${reason}`);
     }
     // A job that a new setting releases can start only once the sweep has reached its group or tenant.
     if (copy.hasSweep) {
@@ -323,6 +323,8 @@ class Run {
         return this.#jobs.every(({ state }) => state !== "claimed");
       case "suspect":
         return this.#suspectIds.has(job.id);
+      case "isolation":
+        return this.#suspectIds.size > 0;
       case "turn":
         return true; // only a claim can tell
     }

@@ -6,6 +6,7 @@
  */
 import type { WaitReport } from "../../../packraft/mod.ts";
 import { isSameId, type MessageLocation } from "../../encodings/mod.ts";
+import { isIsolatingSuspects } from "./isolation.ts";
 import type { StartLimits } from "./limits.ts";
 import { isPending } from "./outcomes.ts";
 import type { State } from "./space.ts";
@@ -58,6 +59,7 @@ function explainReady(queue: StoredQueue, location: MessageLocation): Reason {
     ? queue.findSubqueues(controls.tenant).isReadySuspect(controls, location.id)
     : location.section === "suspect";
   if (isSuspect) return { reason: "suspect" };
+  if (isIsolatingSuspects(queue)) return { reason: "isolation" };
   return { reason: queue.wakeups.hasConsumers ? "turn" : "worker" };
 }
 
