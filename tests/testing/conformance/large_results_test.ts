@@ -8,6 +8,9 @@ import { slowTest } from "../../support/slow.ts";
 
 type Take = (jobs: string[]) => string | undefined;
 
+/** The bytes that a push and a pop start with. */
+const FIRST_BYTES = bytes("{p");
+
 function checkQueue(take: Take, maxJobLength: number): void {
   const create = (): StateMachine => {
     let jobs: string[] = [];
@@ -21,6 +24,8 @@ function checkQueue(take: Take, maxJobLength: number): void {
         return hashBytes(serialize());
       },
       apply(command) {
+        // Decoding the check's large, random commands would take most of the time.
+        if (!FIRST_BYTES.includes(command[0] ?? 0)) return bytes("");
         const text = decoder.decode(command);
         const job = /^\{"push":"(\w+)"\}$/.exec(text)?.[1];
         if (job !== undefined && job.length <= maxJobLength) jobs.push(job);

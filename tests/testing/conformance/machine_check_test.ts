@@ -1,6 +1,8 @@
 /** The conformance check accepts correct state machines and names the rule that a broken one violates. */
 import { assertEquals, assertThrows } from "@std/assert";
+import { crc32 } from "node:zlib";
 import { Counter } from "../../../examples/counter/counter.ts";
+import { registerNativeCrc32 } from "../../../packraft/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import {
   type CommandContext,
@@ -24,6 +26,9 @@ import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/machine_check.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
+
+// The check hashes every command, and some have megabytes.
+registerNativeCrc32(crc32);
 
 const SAMPLES = {
   commands: ["apple", "pear", "apricot", "plum"].map((text) => encoder.encode(text)),
