@@ -8,6 +8,8 @@ import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
 import { slowTest } from "../support/slow.ts";
 
 const SEEDS = [1, 2, 3];
+/** `sim_command_slow_test.ts` runs every known bug in its scenario on seed 1, and checks the report too. */
+const KNOWN_BUG_SEEDS = [2, 3];
 
 /** Mutants used only by these tests. */
 const LOCAL_MUTANTS: readonly Mutant[] = [
@@ -68,18 +70,18 @@ const EXPECTED_BUGS: Readonly<Record<string, readonly string[]>> = {
   "lying-sync": ["syncs-after-all"],
 };
 
-const pairs = [
-  ...Object.entries(EXPECTED_BUGS).flatMap(([name, bugs]) => bugs.map((bug) => [name, bug] as const)),
-  ...Object.entries(KNOWN_BUGS).map(([bug, { scenario }]) => [scenario, bug] as const),
+const cases = [
+  ...Object.entries(EXPECTED_BUGS).flatMap(([name, bugs]) => bugs.map((bug) => [name, bug, SEEDS] as const)),
+  ...Object.entries(KNOWN_BUGS).map(([bug, { scenario }]) => [scenario, bug, KNOWN_BUG_SEEDS] as const),
 ];
 
-for (const [name, bug] of pairs) {
+for (const [name, bug, seeds] of cases) {
   slowTest(`scenario ${name} fails with the bug ${bug}`, () => {
     const scenario = findScenario(name);
     assert(scenario !== undefined, `no scenario ${name}`);
     const mutant = LOCAL_MUTANTS.find((local) => local.name === bug) ?? findMutant(bug);
     assert(mutant !== undefined, `no mutant ${bug}`);
-    for (const seed of SEEDS) {
+    for (const seed of seeds) {
       assertNotEquals(
         runScenario(scenario, seed, { mutant }).failure,
         undefined,

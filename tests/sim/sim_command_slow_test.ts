@@ -103,6 +103,7 @@ const GOLDEN_BUGS = [
   "level-raised-early",
 ];
 
+// This is also the only test of the known bugs on seed 1. `scenario_mutants_test.ts` tries other seeds.
 Deno.test("deno task sim --bug shows each bug's cause and violated invariant in at most 30 lines", async () => {
   for (const [bug, { scenario, violates }] of Object.entries(KNOWN_BUGS)) {
     const { exitCode, out } = await runSim("--bug", bug);
