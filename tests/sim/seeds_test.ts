@@ -11,6 +11,8 @@ const FIRST_SEED = 1;
  * them.
  */
 const MIN_PARALLEL_SEEDS = 100;
+/** Half the cores, because every process compiles the simulator again, and other tests run at the same time. */
+const PROCESS_COUNT = Math.ceil(navigator.hardwareConcurrency / 2);
 
 /** Each must occur at least once for the campaign to be meaningful. */
 const FAULT_KINDS = [
@@ -113,13 +115,14 @@ async function seedCount(): Promise<number> {
 
 async function runCampaign(count: number): Promise<Report> {
   const args = ["--seed", `${FIRST_SEED}`, "--seeds", `${count}`, "--json"];
-  const { exitCode, out, err } = await (count < MIN_PARALLEL_SEEDS ? runSim(...args) : runInParallel(args));
+  const isParallel = count >= MIN_PARALLEL_SEEDS && PROCESS_COUNT > 1;
+  const { exitCode, out, err } = await (isParallel ? runInParallel(args) : runSim(...args));
   assert(exitCode <= 1, err);
   return JSON.parse(out) as Report;
 }
 
 async function runInParallel(args: readonly string[]): Promise<Captured> {
-  const { code, stdout, stderr } = await simCommand(...args, "--jobs", `${navigator.hardwareConcurrency}`)
+  const { code, stdout, stderr } = await simCommand(...args, "--jobs", `${PROCESS_COUNT}`)
     .output();
   const decoder = new TextDecoder();
   return { exitCode: code, out: decoder.decode(stdout), err: decoder.decode(stderr) };
