@@ -17,7 +17,8 @@ Deno.test({
   ignore: !isAllowed,
   fn: async () => {
     for (const faults of [[], ["--storm"]]) {
-      const options = ["--seed", "7", "--seeds", "3", "--json", ...faults];
+      // These seeds have short runs, which matters in processes that have not yet compiled the simulator.
+      const options = ["--seed", "9", "--seeds", "3", "--json", ...faults];
       const { stdout } = await simCommand(...options, "--jobs", "2").output();
       const shared = JSON.parse(new TextDecoder().decode(stdout));
       const alone = JSON.parse((await runSim(...options)).out);
