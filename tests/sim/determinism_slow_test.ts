@@ -1,16 +1,24 @@
-/** A seed reproduces its run byte for byte, within and across processes. */
+/** A seed reproduces its run byte for byte, within and across processes. For scenarios, see `scenario_seeds_test.ts`. */
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { runSeed } from "../../sim/run.ts";
-import { runScenario, SCENARIOS } from "../../sim/scenarios/mod.ts";
+import { formatTrace } from "../../sim/report/report.ts";
+import { type RunResult, runSeed } from "../../sim/run.ts";
 import { permitted } from "../support/cli/capture.ts";
 import { slowTest } from "../support/slow.ts";
 import { simCommand } from "./command_line.ts";
 
 const { isAllowed, named } = await permitted("run", "read", "write");
 
+const SEEDS = Array.from({ length: 12 }, (_, at) => at + 1);
+const firstRuns = new Map<number, Promise<RunResult>>();
+
+/** Returns the run that every test compares its own runs of `seed` with. */
+function getFirstRun(seed: number): Promise<RunResult> {
+  return firstRuns.getOrInsertComputed(seed, () => runSeed({ seed }));
+}
+
 slowTest("runSeed() is deterministic", async () => {
-  for (let seed = 1; seed <= 12; seed++) {
-    const first = await runSeed({ seed });
+  for (const seed of SEEDS) {
+    const first = await getFirstRun(seed);
     const second = await runSeed({ seed });
     assertEquals(second.traceHash, first.traceHash, `deno task sim --seed ${seed}`);
     assertEquals(second, first);
@@ -18,7 +26,7 @@ slowTest("runSeed() is deterministic", async () => {
 });
 
 slowTest("recording a trace does not change the run, and the trace text is deterministic", async () => {
-  const silent = await runSeed({ seed: 3 });
+  const silent = await getFirstRun(3);
   // From one call site, because a line can carry an error, whose stack names the caller.
   const recorded = [];
   for (let i = 0; i < 2; i++) recorded.push(await runSeed({ seed: 3, recordTrace: true }));
@@ -28,15 +36,12 @@ slowTest("recording a trace does not change the run, and the trace text is deter
 });
 
 slowTest("different seeds produce different traces", async () => {
-  const hashes = await Array.fromAsync(
-    { length: 12 },
-    async (_, seed) => (await runSeed({ seed, override: { safetyMs: 3_000 } })).traceHash,
-  );
+  const hashes = await Array.fromAsync(SEEDS, async (seed) => (await getFirstRun(seed)).traceHash);
   assertEquals(new Set(hashes).size, hashes.length);
 });
 
 slowTest("omitting one fault changes the trace", async () => {
-  const whole = await runSeed({ seed: 2 });
+  const whole = await getFirstRun(2);
   const { settings: override, plan } = whole;
   assertEquals((await runSeed({ seed: 2, override, plan })).traceHash, whole.traceHash);
   // Omit a power cut: an operator action might have had no effect.
@@ -45,23 +50,17 @@ slowTest("omitting one fault changes the trace", async () => {
   assertNotEquals((await runSeed({ seed: 2, override, plan: without })).traceHash, whole.traceHash);
 });
 
-slowTest("runScenario() is deterministic", () => {
-  for (const scenario of SCENARIOS) {
-    assertEquals(runScenario(scenario, 7).traceHash, runScenario(scenario, 7).traceHash, scenario.name);
-  }
-});
-
 Deno.test({
-  name: named("deno task sim --trace writes the same bytes in two processes"),
+  name: named("deno task sim --trace writes the same trace in a new process as in this one"),
   ignore: !isAllowed,
   fn: async () => {
     const directory = await Deno.makeTempDir();
     try {
       // Processes differ in hash seeds, memory addresses and wall-clock time.
-      const traces = await Promise.all([1, 2].map((i) => traceOf(8, `${directory}/${i}.txt`)));
-      assertEquals(traces[1], traces[0]);
-      const { traceHash } = await runSeed({ seed: 8 });
-      assertEquals(traces[0]?.trimEnd().split("\n").at(-1), `trace hash ${traceHash}`);
+      const written = await traceOf(8, `${directory}/trace.txt`);
+      const { lines } = await runSeed({ seed: 8, recordTrace: true });
+      const { traceHash } = await getFirstRun(8);
+      assertEquals(written, [...formatTrace(lines), `trace hash ${traceHash}\n`].join("\n"));
     } finally {
       await Deno.remove(directory, { recursive: true });
     }
