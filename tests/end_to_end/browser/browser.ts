@@ -7,14 +7,15 @@ import { assertEquals } from "@std/assert";
 import type { Browser, BrowserContextOptions, Locator, Page } from "playwright-core";
 import { environmentVariable } from "../../../src/cli/environment.ts";
 
-const NAMES = ["chromium", "chromium-browser", "google-chrome"];
+/** The headless shell comes first, because it needs far less CPU time than the whole browser. */
+const NAMES = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
 /** If set, a screenshot of each scene is saved there. */
 const SCREENSHOT_DIRECTORY = environmentVariable("DRAFTY_SCREENSHOTS");
 
 /** Returns the path of the first of these programs on the PATH. */
 export function findProgram(names: readonly string[]): string | undefined {
   const folders = (environmentVariable("PATH") ?? "").split(":");
-  return folders.flatMap((folder) => names.map((name) => `${folder}/${name}`)).find((path) => {
+  return names.flatMap((name) => folders.map((folder) => `${folder}/${name}`)).find((path) => {
     try {
       return Deno.statSync(path).isFile;
     } catch {
