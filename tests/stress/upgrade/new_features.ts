@@ -36,7 +36,9 @@ const RULES: Readonly<Record<string, { observe: Use; below: unknown; above: unkn
   "a late acknowledgement leaves a failed job failed": {
     async observe({ queue, worker }) {
       const { id } = await queue.enqueue("job");
-      const late = await worker.claim(100);
+      // On a slow host, so short a claim could lapse before the worker gets it.
+      const late = await worker.claim();
+      await worker.settle("extend", late, { ttl_ms: 100 });
       await worker.settle("fail", await worker.claim(), { retry: false });
       await worker.settle("acknowledge", late).catch(() => {});
       return (await queue.get(id))?.state;

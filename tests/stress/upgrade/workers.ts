@@ -9,6 +9,8 @@ import type { Job, Queue } from "../../../src/client/public.ts";
 import { eventually } from "../../support/waiting.ts";
 import { TIMEOUT_MS } from "./workload.ts";
 
+const UNEXPECTED_JOB_WAIT_MS = 1_000;
+
 /** A worker that claims and settles jobs step by step, over the JSON API. */
 export class JsonWorker {
   readonly #url: string;
@@ -18,14 +20,15 @@ export class JsonWorker {
   }
 
   /** Claims the next job, and returns its receipt. */
-  async claim(ttlMs = TIMEOUT_MS): Promise<string> {
-    return (await this.#post("claim", { ttl_ms: ttlMs })).message.receipt;
+  async claim(): Promise<string> {
+    return (await this.#post("claim", { ttl_ms: TIMEOUT_MS })).message.receipt;
   }
 
-  /** Claims jobs until none can start. */
-  async claimAll(): Promise<{ receipt: string; tenant: string | null }[]> {
-    const { message } = await this.#post("claim", { ttl_ms: 10 * TIMEOUT_MS });
-    return message === null ? [] : [message, ...await this.claimAll()];
+  /** Claims jobs until none can start. Waits long for the expected ones, and briefly for any more. */
+  async claimAll(expectedCount: number): Promise<{ receipt: string; tenant: string | null }[]> {
+    const wait = expectedCount > 0 ? {} : { wait_ms: UNEXPECTED_JOB_WAIT_MS };
+    const { message } = await this.#post("claim", { ttl_ms: 10 * TIMEOUT_MS, ...wait });
+    return message === null ? [] : [message, ...await this.claimAll(expectedCount - 1)];
   }
 
   async settle(
