@@ -7,7 +7,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import * as currentLibrary from "../../../src/client/public.ts";
 import { VERSION } from "../../../src/version.ts";
 import { RELEASES } from "../../fixtures/released.ts";
-import { writeBundle } from "../../support/processes/program.ts";
+import { writeBundle, writeBundleConfig } from "../../support/processes/program.ts";
 import { draftyCommand } from "../../support/processes/supervised_node.ts";
 import { programProblem } from "../../support/registration.ts";
 
@@ -67,6 +67,7 @@ export async function buildRelease(version: string, folder: string): Promise<Bui
   const [program, library] = [`${source}-drafty.js`, `${source}-client.js`];
   await runTool(source, Deno.execPath(), "task", "build", program);
   await runTool(source, Deno.execPath(), "bundle", "--output", library, "src/client/public.ts");
+  await writeBundleConfig(folder);
   return new Build(version, program, await import(pathToFileURL(library).href));
 }
 
@@ -74,6 +75,7 @@ export async function buildRelease(version: string, folder: string): Promise<Bui
 export async function buildCurrent(folder: string): Promise<Build> {
   const program = `${folder}/drafty-current.js`;
   await writeBundle(program);
+  await writeBundleConfig(folder);
   return new Build(VERSION, program, currentLibrary);
 }
 

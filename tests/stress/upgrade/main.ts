@@ -15,6 +15,7 @@ if (problem !== undefined) {
 exitOnSignals();
 await runUpgrade({
   stepMs: 10_000,
+  pauses: { libraryMs: 20, commandsMs: 20 },
   backlog: 8_000,
   requiresOverlap: true,
   opensEarlierReleases: true,

@@ -20,7 +20,7 @@ import { endOpenOutcomes, storeOpenOutcomes, storeParent } from "./open_outcomes
 import { openFile, type SavedFiles, saveFiles, verifySavedFiles } from "./saved_files.ts";
 import { bringTenantsToLimits } from "./tenants_at_limits.ts";
 import { storeWaitingJobs, verifyWaitingJobs } from "./waiting_jobs.ts";
-import { TIMEOUT_MS, Workload } from "./workload.ts";
+import { type Pauses, TIMEOUT_MS, Workload } from "./workload.ts";
 
 /** Small enough that nodes take snapshots and drop their logs during the run. */
 const STORAGE = { segmentBytes: 65_536, snapshotAfterBytes: 262_144 };
@@ -29,6 +29,7 @@ const EXIT_NEEDS_NEWER_VERSION = 10;
 export interface UpgradeOptions {
   /** How long the applications run after each step, at least. */
   readonly stepMs: number;
+  readonly pauses: Pauses;
   /** How many jobs each purge deletes, and how many groups get new settings, while the level rises. */
   readonly backlog: number;
   /** Whether to fail if any of that work ends before the level has risen. It needs a large `backlog`. */
@@ -62,7 +63,7 @@ async function upgradeCluster(
   current: Build,
   options: UpgradeOptions,
 ) {
-  const { stepMs, log } = options;
+  const { stepMs, pauses, log } = options;
   await using cleanup = new AsyncDisposableStack();
   const nodes = new Nodes(cluster);
   const workloads: Workload[] = [];
@@ -89,7 +90,9 @@ async function upgradeCluster(
     await storeOpenOutcomes(oldClient, nodes.httpUrl);
     const files = await saveFiles(cluster.directory, oldClient, (...args) => nodes.run(old, ...args));
     for (const build of [old, current]) {
-      workloads.push(cleanup.use(new Workload(build, await nodes.connect(build), nodes.servers, version)));
+      workloads.push(
+        cleanup.use(new Workload(build, await nodes.connect(build), nodes.servers, version, pauses)),
+      );
     }
     const features = new NewFeatures(client, nodes.httpUrl);
     await features.assertQueriesRefused();

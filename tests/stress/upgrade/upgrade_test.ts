@@ -8,6 +8,8 @@ testOnProcesses(
   () =>
     runUpgrade({
       stepMs: 0,
+      // The library's pause is shorter than an election timeout, so its activities meet every failover.
+      pauses: { libraryMs: 200, commandsMs: 2_000 },
       backlog: 600,
       requiresOverlap: false,
       opensEarlierReleases: false,

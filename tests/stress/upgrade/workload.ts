@@ -12,8 +12,14 @@ import { eventually } from "../../support/waiting.ts";
 import type { Build } from "./builds.ts";
 
 export const TIMEOUT_MS = 60_000;
-/** The pause between the rounds of each activity, which leaves the nodes a core. */
-const PAUSE_MS = 20;
+const POLL_INTERVAL_MS = 20;
+
+/** The pauses between the rounds of each activity, which leave the nodes a core. */
+export interface Pauses {
+  readonly libraryMs: number;
+  /** A round of commands starts two processes, so it costs far more. */
+  readonly commandsMs: number;
+}
 
 interface Report {
   readonly app: string;
@@ -29,17 +35,27 @@ export class Workload {
   readonly #build: Build;
   readonly #client: Client;
   readonly #servers: readonly string[];
+  readonly #pauses: Pauses;
   readonly #producing = new AbortController();
   readonly #consuming = new AbortController();
   readonly #producers: Promise<unknown>;
   readonly #watched: number[] = [];
   readonly #handled = new Set<number>();
+  /** An activity does not pause until it has completed this many rounds. */
+  #goals: Readonly<Record<string, number>> = {};
 
   /** @param client a client of `build`'s library */
-  constructor(build: Build, client: Client, servers: readonly string[], afterVersion: string) {
+  constructor(
+    build: Build,
+    client: Client,
+    servers: readonly string[],
+    afterVersion: string,
+    pauses: Pauses,
+  ) {
     this.#build = build;
     this.#client = client;
     this.#servers = servers;
+    this.#pauses = pauses;
     this.#producers = Promise.all([
       this.#repeat("writes", (n) => this.#write(n)),
       this.#repeat("locks", () => this.#incrementUnderLock()),
@@ -68,9 +84,9 @@ export class Workload {
 
   /** Resolves once each activity has completed a whole further round. */
   async waitForProgress(): Promise<void> {
-    const before = Object.values(this.rounds);
-    while (Object.values(this.rounds).some((count, at) => count < before[at]! + 2)) {
-      await Promise.race([this.running, delay(PAUSE_MS)]);
+    this.#goals = Object.fromEntries(Object.entries(this.rounds).map(([name, count]) => [name, count + 2]));
+    while (Object.entries(this.rounds).some(([name, count]) => count < this.#goals[name]!)) {
+      await Promise.race([this.running, delay(POLL_INTERVAL_MS)]);
     }
   }
 
@@ -111,8 +127,8 @@ export class Workload {
   ): Promise<void> {
     while (!this.#producing.signal.aborted) {
       await runRound(this.rounds[activity]);
-      this.rounds[activity]++;
-      await delay(PAUSE_MS);
+      if (++this.rounds[activity] < (this.#goals[activity] ?? 0)) continue;
+      await delay(activity === "commands" ? this.#pauses.commandsMs : this.#pauses.libraryMs);
     }
   }
 

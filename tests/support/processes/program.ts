@@ -6,6 +6,7 @@
  * @module
  */
 import { fileURLToPath, pathToFileURL } from "node:url";
+import config from "../../../deno.json" with { type: "json" };
 import { environmentVariable } from "../../../src/cli/environment.ts";
 import { buildSelfCommand, type CommandLine } from "../../../src/cli/self.ts";
 import { shellQuoted } from "../../../src/cli/formats/shell_quoting.ts";
@@ -27,6 +28,17 @@ export async function writeBundle(path: string): Promise<void> {
   if (PROGRAM_PATH.endsWith(".js")) return await Deno.copyFile(PROGRAM_PATH, path);
   const { createBundle } = await import("../../../tools/build.ts");
   await Deno.writeTextFile(path, await createBundle());
+}
+
+/**
+ * Writes the configuration of the bundles in `folder`. Deno would otherwise use the checkout's, and spend half of
+ * every startup resolving npm packages.
+ */
+export function writeBundleConfig(folder: string): Promise<void> {
+  return Deno.writeTextFile(
+    `${folder}/deno.json`,
+    JSON.stringify({ lock: false, unstable: config.unstable }),
+  );
 }
 
 /** Quotes and joins shell arguments. The checkout path may contain spaces. */
