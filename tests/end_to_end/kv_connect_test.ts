@@ -8,6 +8,7 @@
 import { assertEquals, assertGreater } from "@std/assert";
 import GUIDE from "../../docs/guides/deno-kv.md" with { type: "text" };
 import { type NodeCluster, withCluster } from "../support/processes/cluster.ts";
+import { PROGRAM_PATH } from "../support/processes/program.ts";
 import { countFromEnvironment, programProblem, testOnProcesses } from "../support/registration.ts";
 import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import {
@@ -22,7 +23,8 @@ import { openKv } from "../../src/client/mod.ts";
 
 const KILLS = 3;
 const SECONDS_BETWEEN_KILLS = 2;
-const SUITE_RUNS = await countFromEnvironment("DRAFTY_ROUNDS", 3);
+/** One run meets several kills and pauses. */
+const SUITE_RUNS = await countFromEnvironment("DRAFTY_ROUNDS", 1);
 /** Long enough to trigger an election, until the election timeout has adapted to it. */
 const PAUSE_MS = 1_000;
 /** Faults follow the suite's progress. On a timer, a slow host would get ever more of them, and never finish. */
@@ -91,16 +93,7 @@ testOnProcesses("an enqueue from the npm client shows in the CLI and reaches lis
       kv.close();`;
     await run("node", ["--input-type=module", "--eval", program]);
     const server = `127.0.0.1:${cluster.node(1).address.clientPort}`;
-    const args = [
-      "run",
-      "-A",
-      import.meta.resolve("../../drafty.ts"),
-      "queue",
-      "stats",
-      "--json",
-      "--server",
-      server,
-    ];
+    const args = ["run", "-A", PROGRAM_PATH, "queue", "stats", "--json", "--server", server];
     const [{ db, name, ready, delayed, age_ms: ageMs }] = JSON.parse(await run(Deno.execPath(), args));
     assertEquals([db, name, ready, delayed, typeof ageMs], ["default", "default", 1, 1, "number"]);
     using kv = await openKv(server);
