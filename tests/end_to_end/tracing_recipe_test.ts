@@ -1,5 +1,5 @@
 /** Runs the recipe "Tracing a job" of docs/guides/recipes.md with OpenTelemetry's SDK. */
-import { buildNpmPackage } from "../../tools/npm_package.ts";
+import { createBundle } from "../../tools/build.ts";
 import { installNpmClient, run } from "../support/api/kv_clients.ts";
 import { withCluster } from "../support/processes/cluster.ts";
 import { readCodeBlocks } from "../support/processes/sandbox.ts";
@@ -22,7 +22,7 @@ const formatProgram = ({ name, provider, processorArgs }: typeof SDKS[number]) =
   const { AsyncLocalStorageContextManager } = require("@opentelemetry/context-async-hooks");
   const { W3CTraceContextPropagator } = require("@opentelemetry/core");
   const { InMemorySpanExporter, SimpleSpanProcessor, ${provider} } = require("@opentelemetry/${name}");
-  const { connect } = require("../drafty");
+  const { connect } = require("../drafty.cjs");
   const exporter = new InMemorySpanExporter();
   trace.setGlobalTracerProvider(new ${provider}({ spanProcessors: [new SimpleSpanProcessor(${processorArgs})] }));
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
@@ -47,7 +47,8 @@ const formatProgram = ({ name, provider, processorArgs }: typeof SDKS[number]) =
 
 testOnProcesses("each attempt of a job continues the trace of its request", async () => {
   await withCluster({ nodeCount: 1 }, async ({ directory, servers: [server] }) => {
-    await buildNpmPackage(`${directory}/drafty`);
+    const client = await createBundle(import.meta.resolve("../../src/client/public.ts"), "--format=cjs");
+    Deno.writeTextFileSync(`${directory}/drafty.cjs`, client);
     const [recipe] = readCodeBlocks("guides/recipes", "Tracing a job", "js");
     for (const sdk of SDKS) {
       const names = ["context-async-hooks", "core", sdk.name];
