@@ -1,5 +1,6 @@
 /**
- * Keeps SIGHUP ignored under `nohup`. Deno catches it as soon as any signal has a listener, and then exits.
+ * Keeps SIGHUP ignored under `nohup`. Once any signal has a listener, Deno installs a SIGHUP handler
+ * too, and a hangup would then end the process.
  *
  * @module
  */

@@ -38,7 +38,7 @@ export function atomicWriteBytes(): number {
 
 /**
  * Whether `totalBytes` are best written at once, which a file allows because it never fails with EAGAIN. Only
- * asynchronous writes are slow enough to be worth the question, which loads `node:fs`.
+ * asynchronous writes are slow enough to be worth this check, which loads `node:fs`.
  */
 export function isBulkForFile(totalBytes: number): boolean {
   if (totalBytes < BULK_BYTES || IS_WINDOWS || Deno.stdout.isTerminal()) return false;

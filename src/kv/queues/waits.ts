@@ -47,7 +47,7 @@ export function stopWaiting(entries: QueueEntries, id: MessageId): void {
   index.delete(index.keys.waiter(after.keys[after.position]!, id));
 }
 
-/** Has the waiters of an outcome key examined, if it has any and is not pending. */
+/** Writes an outcome key's "ended" key, if it has waiters and is not pending. See `releases.ts`. */
 export function notifyWaiters(state: State, entries: QueueEntries, key: Uint8Array): void {
   if (entries.store.queueUsage!.waiterIndexCounts.waiter === 0 || key.length > MAX_AFTER_KEY_BYTES) return;
   const index = openIndex(entries);
