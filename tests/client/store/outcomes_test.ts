@@ -519,7 +519,10 @@ virtualTest("after needs keys and a timeout, and excludes what would contradict 
     [{ after: null }, "after"],
     [{ after: { keys: "key", timeoutMs: 1 } }, "after.keys must be an array"],
     [{ after: { ...after, keys: Array(1_001).fill("key") } }, "at most 1000 items, got 1001"],
-    [{ after: { ...after, keys: ["k".repeat(513)] } }, "512 bytes, got 513"],
+    [
+      { after: { ...after, keys: ["key", "k".repeat(513)] } },
+      "after.keys[1] must be 1 to 512 bytes, got 513",
+    ],
     ...[undefined, 0, NaN, Infinity].map((
       timeoutMs,
     ): [unknown, string] => [{ after: { keys: [], timeoutMs } }, "after.timeoutMs"]),
