@@ -106,17 +106,17 @@ function predict(lives: readonly Life[], graceMs: number | undefined) {
       const previous = earlier.findLast(runsIt);
       if (previous === undefined) continue;
       const downFrom = Math.max(...earlier.filter(runsIt).map(({ to }) => to));
-      const rivals = recordedAt > previous.from ? recorders : [];
-      const lateRivals = lateRuns.filter((run) =>
+      const laterRecorders = recordedAt > previous.from ? recorders : [];
+      const otherLateRuns = lateRuns.filter((run) =>
         run.time > previous.from && !runsIt(run.life) && !previous.patterns.includes(run.pattern)
       );
-      const isSurelyReplaced = (rivals.length > 0 && !rivals.some(runsIt)) ||
-        lateRivals.some((run) =>
+      const isSurelyReplaced = (laterRecorders.length > 0 && !laterRecorders.some(runsIt)) ||
+        otherLateRuns.some((run) =>
           run.isCertain && run.time > downFrom &&
           !earlier.some((other) => runsIt(other) && other.patterns.includes(run.pattern))
         );
       if (isSurelyReplaced) continue;
-      const isCertain = rivals.every(runsIt) && lateRivals.length === 0;
+      const isCertain = laterRecorders.every(runsIt) && otherLateRuns.length === 0;
       const overdue = listTimes(pattern, downFrom, life.from);
       for (const time of graceMs === undefined ? overdue.slice(-1) : overdue) {
         (isCertain ? must : may).add(time);
