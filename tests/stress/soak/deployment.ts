@@ -13,7 +13,6 @@ import { createBundle } from "../../../tools/build.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
 import { NodeCluster, type NodeClusterOptions } from "../../support/processes/cluster.ts";
 import { draftyCommand } from "../../support/processes/supervised_node.ts";
-import { PROGRAM_PATH } from "../../support/processes/program.ts";
 
 const CLUSTER = "soak";
 const VARIABLE = "DRAFTY_SOAK_DIRECTORY";
@@ -51,8 +50,7 @@ export class Deployment implements Disposable {
     }
     const application = fileURLToPath(import.meta.resolve("./application.ts"));
     write("application.mjs", await createBundle(application));
-    const isBundled = PROGRAM_PATH.endsWith(".js");
-    write("drafty.js", isBundled ? Deno.readTextFileSync(PROGRAM_PATH) : await createBundle());
+    write("drafty.js", await createBundle());
     // The first process to run a script fills Deno's caches, and would keep 65 MB more than the others.
     await draftyCommand(["help"], `${directory}/drafty.js`, FLAGS).output();
     const foreign = await issue(foreignCa, { cluster: CLUSTER, client: "admin" }, [], validity);

@@ -23,9 +23,8 @@ export function programCommand(args: readonly string[]): CommandLine {
   });
 }
 
-/** Writes drafty's bundle to `path`. Copies the one that `deno task test:all` has built, if there is one. */
+/** Writes drafty's bundle to `path`, as one file. */
 export async function writeBundle(path: string): Promise<void> {
-  if (PROGRAM_PATH.endsWith(".js")) return await Deno.copyFile(PROGRAM_PATH, path);
   const { createBundle } = await import("../../../tools/build.ts");
   await Deno.writeTextFile(path, await createBundle());
 }
