@@ -188,6 +188,23 @@ Deno.test("a watch behind the watch buffer reports compaction and can resume fro
   );
 });
 
+Deno.test("a watch that is ahead of its node reports compaction only if the buffer drops a later change", () => {
+  const machine = new KeyValueMachine(0, 512 * 1024);
+  const watchers = Array.from({ length: 100 }, (_, i) => new Watcher(machine, { afterVersion: i + 1 }));
+  for (let index = 1; index <= 100; index++) {
+    apply(machine, index, atomic([set(`k${index}`, "v".repeat(60_000))]));
+  }
+  const [compacted = ""] = watchers[0]!.take();
+  const compactedVersion = Number(compacted.slice("compacted up to ".length));
+  assert(compactedVersion > 2 && compactedVersion < 100, compacted);
+  for (let after = 2; after <= 100; after++) {
+    const expected = after < compactedVersion
+      ? [compacted]
+      : Array.from({ length: 100 - after }, (_, i) => `${after + i + 1} set k${after + i + 1}`);
+    assertEquals(watchers[after - 1]!.take().map((event) => event.split("=")[0]), expected);
+  }
+});
+
 Deno.test("a large transaction is delivered in chunks, all but the last marked `more`", () => {
   const machine = new KeyValueMachine();
   const watcher = new Watcher(machine, {});

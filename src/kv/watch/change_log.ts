@@ -104,6 +104,11 @@ export class ChangeLog {
     return this.#compactedVersion;
   }
 
+  /** The position of the oldest change that is still available. */
+  get start(): number {
+    return this.#chunks[0]?.start ?? this.#end;
+  }
+
   /** The position after the last change. */
   get end(): number {
     return this.#end;
