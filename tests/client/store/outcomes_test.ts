@@ -550,7 +550,8 @@ virtualTest("cancel with a state leaves a job in another state alone", async (cl
   assertEquals(await client.queue().cancel(id, { state: "ready" }), true);
 });
 
-virtualTest("an empty outcome prefix is refused by name", async (client) => {
+virtualTest("an empty outcome prefix or key is refused by name", async (client) => {
   const enqueuing = client.queue("jobs").enqueue(1, { outcome: { prefix: "", ttlMs: 1 } });
   await assertRejects(() => enqueuing, RequestError, "outcome.prefix must be 1 to 2048 bytes, got 0");
+  await assertRejects(() => enqueue(client, ""), RequestError, "outcome.key must be 1 to 2070 bytes, got 0");
 });
