@@ -6,10 +6,12 @@ import {
   addSample,
   describeRatios,
   findRatios,
+  findRow,
   type PartResult,
   type Results,
   type Row,
 } from "../../bench/suite/results.ts";
+import { SELECTIONS } from "../../bench/suite/selections.ts";
 import { addTargets } from "../../bench/suite/targets.ts";
 import { FASTEST, tabulateWidth } from "../../bench/suite/width_report.ts";
 import { goldenFile } from "../support/golden.ts";
@@ -138,6 +140,15 @@ Deno.test("a ratio is given as its range over the rounds", () => {
   assertEquals(compare(100, 200, 100), "1.00×");
   assertEquals(compare(400, 600), "2.0–6.0× faster"); // a round has failed
   assertEquals(describeRatios([0.5, 3], "ms"), "3.0× slower to 2.0× faster");
+});
+
+Deno.test("the published results have both sides of every row that the pages show", () => {
+  const results: Results = JSON.parse(published);
+  const missing = Object.values(SELECTIONS).flat().filter(([, , [part, name, peer = "etcd"]]) => {
+    const runs = findRow(results, part, name)?.runs;
+    return !runs?.drafty?.length || !runs[peer]?.length;
+  });
+  assertEquals(missing.map(([, , [part, name]]) => `${part}: ${name}`), []);
 });
 
 Deno.test({
