@@ -56,5 +56,6 @@ export {
   type TurnKind,
 } from "./queue_keys.ts";
 export { describeChangedNumber } from "./json_numbers.ts";
+export { formatJsonTime } from "./json_times.ts";
 export { toSerializable } from "./serializable.ts";
 export { addOutcomes, listMinutes, NO_ACTIVITY } from "./queue_activity.ts";
