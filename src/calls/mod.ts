@@ -19,7 +19,7 @@ export {
   versionToCheck,
 } from "./atomic_operation.ts";
 export { asPartlyDone, settleWrites } from "./partial_work.ts";
-export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS } from "./entry.ts";
+export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS, parseJsonValue } from "./entry.ts";
 export {
   ClaimLostError,
   clientClosed,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Entry, type EntryFields, quoteKey, RejectedError } from "../../calls/mod.ts";
+import { type EntryFields, parseJsonValue, quoteKey, RejectedError } from "../../calls/mod.ts";
 
 /** @ignore What JSON keeps as it is. */
 type JsonValue = string | number | boolean | null | readonly JsonValue[] | {
@@ -92,7 +92,7 @@ export function parseOutcome(
   let cause: unknown;
   try {
     const outcome = fields.encoding === "bytes"
-      ? new Entry<OutcomeValue | null>(fields, database).json()
+      ? parseJsonValue(database, fields) as OutcomeValue | null
       : null;
     if (typeof outcome?.id === "string" && STATES.includes(outcome.state)) return outcome;
   } catch (error) {
