@@ -109,7 +109,10 @@ export function findEnqueueLevel(mutations: readonly Mutation[]): number {
 /** How many outcome keys the enqueues among a transaction's mutations wait for. Each takes a read. */
 export function countAfterKeys(mutations: readonly Mutation[]): number {
   let count = 0;
-  for (const each of mutations) if (each.kind === "enqueue") count += decodeMessage(each)?.after?.length ?? 0;
+  for (const each of mutations) {
+    // A message that waits has a timeout, so the others need not be decoded.
+    if (each.kind === "enqueue" && each.ttlMs > 0) count += decodeMessage(each)?.after?.length ?? 0;
+  }
   return count;
 }
 
