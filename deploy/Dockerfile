@@ -1,4 +1,4 @@
-# From the repository root: docker build -f deploy/Dockerfile -t drafty:0.5.0 .
+# From the repository root: docker build -f deploy/Dockerfile -t drafty:0.6.0 .
 # Not distroless: the launcher, `drafty lock` and `drafty elect` need /bin/sh.
 ARG BASE=denoland/deno:debian-2.9.11
 

@@ -3,7 +3,7 @@
 name: drafty
 
 x-node: &node
-  image: drafty:0.5.0
+  image: drafty:0.6.0
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

@@ -17,7 +17,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: volume
-      image: drafty:0.5.0
+      image: drafty:0.6.0
       command: [sleep, infinity]
       # With these, a restore checks that the old nodes have stopped.
       env:

@@ -5,4 +5,4 @@
  */
 
 /** drafty's semantic version. A test keeps it equal to the one in `deno.json`. */
-export const VERSION = "0.5.0";
+export const VERSION = "0.6.0";

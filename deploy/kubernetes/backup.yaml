@@ -29,7 +29,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: drafty:0.5.0
+              image: drafty:0.6.0
               command: [/bin/sh, -c, 'exec drafty backup "/backups/`date +%a`.backup"']
               env:
                 - { name: DRAFTY_SERVER, value: "drafty-client.drafty.svc:9001" }

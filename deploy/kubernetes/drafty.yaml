@@ -67,7 +67,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: drafty }
       containers:
         - name: drafty
-          image: drafty:0.5.0
+          image: drafty:0.6.0
           args: [serve]
           env:
             # The node ID is the pod's ordinal plus one.

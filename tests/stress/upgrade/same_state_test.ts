@@ -23,7 +23,7 @@ const WORKLOADS = [
 const STEP_COUNT = 1_000;
 /** A run stays this long at each feature level before the last release's. */
 const STEPS_PER_LEVEL = 150;
-const LAST_RELEASE = "0.4.0";
+const LAST_RELEASE = "0.5.0";
 
 /**
  * Applies the same random log to both state machines, and compares everything that can be observed.

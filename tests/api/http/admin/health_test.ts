@@ -40,7 +40,7 @@ testOnLoopback("a leader is ready, and /v1/status uses the CLI's field names", a
     used_bytes: 91,
     machine: null,
     machine_version: null,
-    needs_version: "0.5.0",
+    needs_version: "0.6.0",
     keys: 1,
     bytes: 11,
     write_block: "none",
