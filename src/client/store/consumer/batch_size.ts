@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { MAX_CLAIMS } from "../../../../packraft/mod.ts";
 import type { ClientPlatform } from "../../transport/platform.ts";
 import { pause } from "../pause.ts";
 
@@ -63,7 +64,7 @@ export class BatchSize {
       this.#size = Math.min(this.#size, FIRST_BATCH_SIZE);
     }
     if (this.wasDownloadSlow) this.#size = 1;
-    return this.#size;
+    return Math.min(this.#size, MAX_CLAIMS);
   }
 
   /** How long a download may take without counting as slow. */
