@@ -360,18 +360,26 @@ export class LeaseLostError extends ClientError {
   override readonly mayHaveTakenEffect = true;
 }
 
+/** Why the cluster has rejected a job's claim. See {@linkcode ClaimLostError}. */
+export type ClaimLostReason = "jobGone" | "mayHaveLapsed";
+
 /**
- * A worker no longer holds the claim on a queue message, so the success of its handler does not count. Either
- * the message was completed, deleted or delivered again, or the worker gave the claim up because its client
- * was closed or a request failed for good. In the latter cases, `cause` is the error that ended the worker.
+ * A worker no longer holds the claim on a job, so the success of its handler does not count. `reason` says
+ * why:
+ *
+ * - "jobGone": the job was cancelled, or completed elsewhere. It will not run again.
+ * - "mayHaveLapsed": the claim was not renewed in time, so another worker may have the job. If the job was
+ *   cancelled meanwhile, the worker cannot tell.
+ * - "": the worker gave the claim up, for example because its client was closed or a request failed for good.
+ *   In those two cases, `cause` is the error that ended the worker.
  */
 export class ClaimLostError extends ClientError {
   /** The class name. */
   override readonly name = "ClaimLostError";
   /** A stable, machine-readable code. */
   override readonly code = "claimLost";
-  /** Who is responsible for the error. */
-  override readonly fault = "cluster";
+  /** Who is responsible for the error: "caller" if `reason` is "jobGone", and otherwise "cluster". */
+  override readonly fault: Fault;
   /**
    * True for a job's abort reason, because a write that is aborted with it may already have been sent. False
    * for a write that was refused because it needs the claim.
@@ -381,6 +389,7 @@ export class ClaimLostError extends ClientError {
   /** `message` must be a single line. */
   constructor(message: string | MessageParts, reason: string = "", mayHaveTakenEffect: boolean = true) {
     super(message, reason);
+    this.fault = reason === "jobGone" ? "caller" : "cluster";
     this.mayHaveTakenEffect = mayHaveTakenEffect;
   }
 }

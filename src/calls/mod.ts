@@ -22,6 +22,7 @@ export { asPartlyDone, settleWrites } from "./partial_work.ts";
 export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS, parseJsonValue } from "./entry.ts";
 export {
   ClaimLostError,
+  type ClaimLostReason,
   clientClosed,
   ClientClosedError,
   ClientError,

@@ -33,7 +33,7 @@ const RENEWALS_PER_TTL = 3;
 /**
  * The client considers a lease lost after this fraction of its TTL, to allow for clock drift and late timers.
  */
-const SAFE_TTL_FRACTION = 0.85;
+export const SAFE_TTL_FRACTION = 0.85;
 /**
  * How long `abandon()` waits for the lease to be revoked. It is shorter than `REVOKE_WAIT_MS`, because the
  * caller has already been cancelled or has timed out.

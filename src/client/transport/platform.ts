@@ -63,6 +63,8 @@ export interface ServerCheck {
 export interface ClientPlatform {
   /** Monotonic time in milliseconds. */
   now(): number;
+  /** Unix time in milliseconds. It reveals a suspended host. Without it, only `now()` is consulted. */
+  wallTimeMs?(): number;
   /** A uniformly distributed number in [0, 1). */
   random(): number;
   /** Calls `run` once after `delayMs`. The returned function cancels that. */
@@ -93,6 +95,7 @@ export interface ClientPlatform {
 export function withConnect(platform: ClientPlatform, connect: ClientPlatform["connect"]): ClientPlatform {
   return {
     now: () => platform.now(),
+    wallTimeMs: () => platform.wallTimeMs?.() ?? 0,
     random: () => platform.random(),
     after: (delayMs, run) => platform.after(delayMs, run),
     yieldToEventLoop: async () => await platform.yieldToEventLoop?.(),

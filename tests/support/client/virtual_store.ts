@@ -91,6 +91,8 @@ export class VirtualHost implements ClientPlatform {
    * the responses of the other servers take `FAR_SERVER_DELAY_MS` longer.
    */
   nearPort: number | undefined;
+  /** How far the wall clock has moved without the monotonic one, as during a suspension. */
+  wallClockStepMs = 0;
   /** A partitioned host loses all messages. */
   partitioned = false;
   /** What the client has printed. */
@@ -116,6 +118,7 @@ export class VirtualHost implements ClientPlatform {
   }
 
   now = () => this.#store.events.nowMs * this.#clockRate;
+  wallTimeMs = () => this.#store.events.nowMs + this.wallClockStepMs;
   random = () => 0.5;
   yieldToEventLoop = () => new Promise<void>((resolve) => this.after(0, resolve));
   warn = (line: string) => void this.warnings.push(line);
