@@ -63,6 +63,8 @@ export class QueueChecker {
   /** By tenant, the versions of its last start, and of its last start by a new claim. */
   readonly #lastStarts = new Map<string, number>();
   readonly #lastTurns = new Map<string, number>();
+  /** Whether the last job that was claimed was a suspect, so that ordinary ones go before the next. */
+  #wasSuspectLast = false;
   /** The version of the last entry that has been checked, and of the one that is being checked. */
   #checkedVersion = 0;
   #version = 0;
@@ -330,6 +332,8 @@ export class QueueChecker {
       jobs.fail("queue-order", "told its worker to make room for a suspect, but none can start");
     }
     this.#counts.suspectStarts += result.suspects.length;
+    const passesSuspect = this.#wasSuspectLast && claimed.length > 0;
+    if (claimed.length > 0) this.#wasSuspectLast = result.suspects.length > 0;
     if (command.limit === 0 || result.suspects.length > 0) return;
     const [current, ...others] = [this.#limits.settings, ...outdated].map((each) =>
       this.#findStartable(ready, each)
@@ -347,7 +351,7 @@ export class QueueChecker {
     const isTold = result.hasSuspects && command.idleMs > 0 && result.count === 0;
     // A suspect may have come to the front of its group only with this claim.
     const suspect = suspects.find((job) => !claimed.some(({ tenant }) => tenant === job.tenant));
-    const left = (command.acceptsSuspect ? suspect : undefined) ??
+    const left = (command.acceptsSuspect && !passesSuspect ? suspect : undefined) ??
       (result.count < command.limit && !isTold ? ordinary[0] : undefined);
     if (left !== undefined) jobs.fail("queue-order", `left job ${formatId(left.id)}, which could start`);
   }

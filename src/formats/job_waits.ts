@@ -42,9 +42,9 @@ export function formatWait(
     case "group":
       return `It waits behind job ${wait.ahead.id} in ${name("group")}, ${AHEAD_STATES[wait.ahead.state]}.`;
     case "suspect":
-      return "It is a suspect: its claims have lapsed repeatedly, so it waits for a worker that can run it alone.";
+      return "It is a suspect: its claims have lapsed repeatedly, so it waits for a worker that runs no other suspect.";
     case "isolation":
-      return "It waits because a worker takes no other job beside a suspect, a job whose claims keep lapsing.";
+      return "It waits because another job must run alone: the claims of that job keep lapsing, and one more lapse would fail it.";
     case "worker":
       return "It waits for a worker: none is running or waiting for a job of this queue.";
     case "turn":

@@ -4,7 +4,7 @@
  * must agree with what claims get.
  */
 import { assert, assertEquals } from "@std/assert";
-import { LEVEL, SUSPECT_LAPSES } from "../../packraft/mod.ts";
+import { FEATURE_LEVELS, LEVEL, SUSPECT_LAPSES } from "../../packraft/mod.ts";
 import {
   createEnqueue,
   createQueueCalls,
@@ -176,6 +176,13 @@ class Run {
             store.pass(5);
           }
         },
+        crashSuspect: async () => {
+          for (let count = 0; count < 4; count++) {
+            await store.claim(1, 5, true);
+            store.pass(5);
+          }
+          await store.claim(1, 40, true);
+        },
       },
     };
     const name = this.#pick(
@@ -197,7 +204,7 @@ class Run {
       );
     }
     await this.#readJobs();
-    if (["settle", "pass", "crashTwice"].includes(name)) {
+    if (["settle", "pass", "crashTwice", "crashSuspect"].includes(name)) {
       survivors = survivors.filter((job) => !job.isSuperseded || this.#jobs.some(({ id }) => id === job.id));
     }
     assertEquals(
@@ -446,7 +453,7 @@ slowTest("a job's reason is true, and says whether a claim can get the job", asy
   const seen = new Set<string>();
   for (let seed = 1; seed <= Number(Deno.args[0] ?? 5); seed++) {
     const run = new Run(seed);
-    run.featureLevel = LEVEL.outcomeDetails;
+    run.featureLevel = FEATURE_LEVELS.length;
     // Most runs have few jobs, so that they reach more states in the same time.
     const isLarge = seed % 5 === 1;
     if (!isLarge) run.batchSize = 12;

@@ -9,6 +9,7 @@ import { Random } from "../../sim/platform/mod.ts";
 import type { World } from "../../sim/world.ts";
 import { runControlsModel } from "./queue_controls_model.ts";
 import { runEndingsModel } from "./queue_endings_model.ts";
+import { runPoisonModel } from "./queue_poison_model.ts";
 import {
   Application,
   createQueueWorld,
@@ -376,7 +377,8 @@ if (import.meta.main) {
   const [firstSeed = 1, seedCount = 100] = Deno.args.map(Number);
   for (let seed = firstSeed; seed < firstSeed + seedCount; seed++) {
     for (const faults of ["none", "workers", "all"] as const) {
-      for (const run of [runQueueModel, runControlsModel, runEndingsModel]) {
+      const models = [runQueueModel, runControlsModel, runEndingsModel];
+      for (const run of faults === "none" ? [...models, runPoisonModel] : models) {
         await run(seed, faults).catch((error) => {
           console.error(`seed ${seed}, ${run.name}: ${error}`);
           Deno.exitCode = 1;

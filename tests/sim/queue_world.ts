@@ -113,10 +113,13 @@ export async function waitForLevel({ client, platform }: Application): Promise<v
   }
 }
 
-/** Throws unless the queues, which are empty, have only the keys of their statistics and idle workers. */
+/** Throws unless the queues, which are empty, have only the keys that expire by themselves. */
 export async function checkNoKeysLeft({ client }: Application): Promise<void> {
   for await (const { keyTuple: [, , kind] } of client.database(QUEUE_DATABASE).list()) {
-    assert([undefined, "activity", "idle", "wake"].includes(kind as string), `a "${kind}" key is left`);
+    assert(
+      [undefined, "activity", "idle", "wake", "precedence"].includes(kind as string),
+      `a "${kind}" key is left`,
+    );
   }
 }
 

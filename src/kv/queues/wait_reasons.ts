@@ -6,7 +6,7 @@
  */
 import type { WaitReport } from "../../../packraft/mod.ts";
 import { isSameId, type MessageLocation } from "../../encodings/mod.ts";
-import { isIsolatingSuspects } from "./isolation.ts";
+import { isIsolatingSuspects } from "./suspects.ts";
 import type { StartLimits } from "./limits.ts";
 import { isPending } from "./outcomes.ts";
 import type { State } from "./space.ts";

@@ -1,0 +1,84 @@
+/** How workers run suspects, with the real client and state machine on virtual time. */
+import { assert, assertEquals } from "@std/assert";
+import { MAX_LAPSES, SUSPECT_LAPSES } from "../../../packraft/mod.ts";
+import { createQueueCalls } from "../../../src/calls/mod.ts";
+import { pause, RpcCalls } from "../../../src/client/mod.ts";
+import { VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
+
+/** A job's name, and how long its handler runs. */
+type Task = [name: string, durationMs: number];
+
+/** Adds a job to a queue that has no other that can start, and lets its claims lapse, all but the last. */
+async function addLapsing(host: VirtualHost, task: Task, lapseCount: number, lastTtlMs = 100): Promise<void> {
+  const calls = createQueueCalls(new RpcCalls(host.rpc, host), "", "default");
+  await host.client.queue().enqueue(task);
+  for (let lapse = 1; lapse <= lapseCount; lapse++) {
+    await calls.consume({ limit: 1, acceptsSuspect: true, ttlMs: lapse < lapseCount ? 100 : lastTtlMs });
+    if (lapse < lapseCount) await pause(host, 200);
+  }
+}
+
+/** Adds suspects, and waits until all are ready. */
+async function addSuspects(host: VirtualHost, count: number, durationMs: number): Promise<void> {
+  const readyMs = host.now() + 10_000;
+  for (let number = 0; number < count; number++) {
+    await addLapsing(host, ["suspect", durationMs], SUSPECT_LAPSES, readyMs - host.now());
+  }
+  await pause(host, readyMs + 500 - host.now());
+}
+
+/** Starts a worker, which records each start in `events`, with its second and the job's attempt. */
+function startWorker(host: VirtualHost, concurrency: number, events: string[] = []): string[] {
+  const startMs = host.now();
+  void host.client.queue<Task>().listen(([name, durationMs], { attempt }) => {
+    events.push(`${Math.floor((host.now() - startMs) / 1_000)} ${name}#${attempt}`);
+    return pause(host, durationMs);
+  }, { concurrency });
+  return events;
+}
+
+virtualTest("suspects run one at a time, beside other jobs", async (client, host, store) => {
+  await addSuspects(host, 3, 5_000);
+  const events = startWorker(host, 5);
+  await store.pass(1_000);
+  await client.queue().enqueue(["other", 20_000]);
+  await store.pass(11_000);
+  assertEquals(events, ["0 suspect#3", "1 other#1", "5 suspect#3", "10 suspect#3"]);
+  await client.close();
+});
+
+for (const [limited, workerCount, concurrency] of [["worker", 1, 1], ["queue", 3, 5]] as const) {
+  virtualTest(
+    `suspects alternate with other jobs in a ${limited} with a concurrency of 1`,
+    async (client, host, store) => {
+      await addSuspects(host, 3, 1_000);
+      if (limited === "queue") await client.queue().configure({ concurrency: 1 });
+      for (let count = 0; count < 3; count++) await client.queue().enqueue(["other", 1_000], { tenant: "t" });
+      const workers = Array.from({ length: workerCount }, () => new VirtualHost(store));
+      const events: string[] = [];
+      for (const worker of workers) startWorker(worker, concurrency, events);
+      await store.pass(7_000);
+      assertEquals(events, [0, 2, 4].flatMap((second) => [`${second} suspect#3`, `${second + 1} other#1`]));
+      for (const worker of workers) await worker.client.close();
+    },
+  );
+}
+
+virtualTest(
+  "a busy worker returns a job on its last lapse once, drains and runs it alone",
+  async (client, host, store) => {
+    await addLapsing(host, ["last", 700_000], MAX_LAPSES - 1, 2_000);
+    await client.queue().enqueue(["before", 8_000]);
+    const events = startWorker(host, 5);
+    await store.pass(3_000);
+    await client.queue().enqueue(["after", 0]);
+    let requestCount = 0;
+    store.onRequest = () => requestCount++;
+    await store.pass(4_000);
+    assertEquals(requestCount, 1, "only a renewal");
+    assert((await client.queue().stats()).isIsolatingSuspects);
+    await store.pass(60_000);
+    assertEquals(events, ["0 before#1", "8 last#5"]);
+    await client.close();
+  },
+);
