@@ -7,7 +7,7 @@
  * cron/NAME/last                 the progress of the pattern that wrote last
  * ```
  *
- * Every process, of any release, writes with a compare-and-swap of `last`, so no two enqueue the same run.
+ * Every process writes with a compare-and-swap of `last`, so no two enqueue the same run.
  *
  * A deployment is the patterns that a client runs side by side. A start adds its deployment, and a run
  * removes the older ones, though a late run keeps those that have its pattern. A pattern that is left in none
@@ -52,8 +52,8 @@ interface State {
   /** The value that was written to `last` with this state. Any other value was stored by 0.1.0. */
   readonly last: string;
   readonly patterns: readonly PatternProgress[];
-  /** `all` has the deployments. 0.4.0 knows only one, with the patterns `patternIds`. */
-  readonly deployment?: { readonly all?: Deployment[]; readonly patternIds: string[] } | null;
+  /** `all` has the deployments. 0.4.0 stored only one, as its `patternIds`. */
+  readonly deployment?: { readonly all: Deployment[] } | { readonly patternIds: string[] } | null;
   /** The latest time that 0.1.0 handled, for an unknown pattern. Only 0.2.0 and 0.3.0 store it. */
   readonly floor?: string;
 }
@@ -139,8 +139,7 @@ export class CronProgress {
 
   #write(own: PatternProgress, all: Deployment[]): AtomicOperation {
     const { call, others, entries: { first, last } } = this;
-    const deployment = { all, patternIds: [...new Set(all.flatMap(({ patternIds }) => patternIds))] };
-    const state: State = { last: own.upTo, patterns: [...others, own], deployment };
+    const state: State = { last: own.upTo, patterns: [...others, own], deployment: { all } };
     const transaction = this.client.atomic().check(`cron/${call.name}/last`, last?.version ?? null)
       .set(`cron/${call.name}/last`, state.last).set(`cron/${call.name}/patterns`, state);
     return first ? transaction : transaction.check(toSinceKey(call), null).set(toSinceKey(call), own.since);
@@ -176,8 +175,9 @@ function hasEnqueued(progress: PatternProgress, dueAt: string): boolean {
 /** Returns the stored state in today's form. A process of an earlier release may have written it last. */
 async function upgradeState(client: Client, { name, signal }: Call, state: State | undefined, floor: string) {
   if (state?.deployment && floor === "") {
-    const { all, patternIds } = state.deployment;
-    return { patterns: state.patterns, deployments: all ?? [{ patternIds, seenAt: state.last }] };
+    const { patterns, deployment, last } = state;
+    if ("all" in deployment) return { patterns, deployments: deployment.all };
+    return { patterns, deployments: [{ patternIds: deployment.patternIds, seenAt: last }] };
   }
   // A pattern that has not run yet has only its `since` key.
   const byId = new Map(state?.patterns.map((each) => [toId(each), each]));

@@ -433,7 +433,7 @@ for (const [recorded, runs] of [[null, [80, 70]], [[EARLY, LATE], [80, 70]], [[L
   });
 }
 
-virtualTest("the keys keep the form that a process of 0.4.0 reads", async (client, host) => {
+virtualTest("the keys keep the form that a process of 0.5.0 reads", async (client, host) => {
   await runUntil(host, 15, EARLY);
   const [last, state] = await client.getMany(["cron/report/last", "cron/report/patterns"]);
   assertObjectMatch(
@@ -442,7 +442,7 @@ virtualTest("the keys keep the form that a process of 0.4.0 reads", async (clien
       key: toTime(10),
       last: toTime(10),
       patterns: [{ timeZone: "UTC", pattern: EARLY, since: toTime(0), upTo: toTime(10) }],
-      deployment: { patternIds: [`UTC ${EARLY}`] },
+      deployment: { all: [{ patternIds: [`UTC ${EARLY}`], seenAt: toTime(10) }] },
     },
   );
 });
