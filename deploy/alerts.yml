@@ -171,6 +171,15 @@ groups:
           summary: "A job in queue {{ $labels.queue }} has been waiting to start for more than 15 minutes."
           action: "Check its workers and limits (drafty queue stats). If the workers are busy, add more or raise their concurrency."
 
+      # Raise the threshold if your jobs may take longer, or add a matcher such as {queue!="exports"}.
+      - alert: DraftyQueueJobHung
+        expr: >-
+          max by (job, database, queue) (drafty_queue_claim_age_seconds and on (job, instance) drafty_role{role="leader"} == 1) > 60 * 60
+        labels: { severity: ticket }
+        annotations:
+          summary: "A job in queue {{ $labels.queue }} has been running for {{ $value | humanizeDuration }}."
+          action: "Find it with drafty queue list QUEUE --state claimed. If it is hung, restart its worker, which returns the job to the queue, and give listen() a timeoutMs."
+
       - alert: DraftyQueuePaused
         expr: max by (job, database, queue) (drafty_queue_paused and on (job, instance) drafty_role{role="leader"} == 1) == 1
         for: 5m

@@ -17,6 +17,7 @@ import {
   decodeQueueMessage,
   DELIVERIES,
   type Duplicate,
+  JOB_TRAILER,
   type JobClaim,
   type JobResult,
   KEY_VALUE_PAIR,
@@ -33,7 +34,6 @@ import {
   type QueueResult,
   type Schema,
   STORE_QUERIES,
-  STORED_CONTROLS,
   SUSPECT_LAPSES,
 } from "../../packraft/mod.ts";
 import type { MessageRecord } from "../../src/calls/mod.ts";
@@ -553,7 +553,7 @@ export function decodeRecord(value: Uint8Array): Omit<MessageRecord, "key" | "id
   return {
     deliveries: DELIVERIES.read(reader),
     message: QUEUE_MESSAGE.read(reader),
-    controls: reader.remaining > 0 ? STORED_CONTROLS.read(reader) : undefined,
+    ...JOB_TRAILER.read(reader),
   };
 }
 

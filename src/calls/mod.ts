@@ -164,6 +164,7 @@ export {
   type JobStats,
   type JobWait,
   type TenantStats,
+  toOptionalDate,
 } from "./queue_controls.ts";
 export {
   encodeConfiguration,

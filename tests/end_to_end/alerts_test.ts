@@ -294,6 +294,10 @@ testOnProcesses("alerts on an old or large backlog, but not on a new and small o
   await assertAlerts(editScrape(cluster.scrapes.at(-1), heldBack));
   const age = (text: string) => text.replace(/^(drafty_queue_backlog_age_seconds\S+) .*/m, "$1 1000");
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueueBacklogOld");
+  const runFor = (seconds: number) => (text: string) =>
+    text.replace(/^(drafty_queue_claim_age_seconds\S+) .*/m, `$1 ${seconds}`);
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), runFor(3_500)));
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), runFor(3_700)), "DraftyQueueJobHung");
   await client.queue().pause();
   await cluster.scrapeWhen(/^drafty_queue_paused\S+ 1/m);
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueuePaused");

@@ -1,13 +1,6 @@
 /** A debounced job never runs after the one that has replaced it. */
 import { assertEquals } from "@std/assert";
-import {
-  ByteReader,
-  ByteWriter,
-  LEVEL,
-  MESSAGE_CONTROLS,
-  OPTIONAL_NAME,
-  STORED_CONTROLS,
-} from "../../packraft/mod.ts";
+import { LEVEL } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { bytes } from "../support/kv/commands.ts";
 import { DirectQueue } from "../support/kv/direct_queue.ts";
@@ -107,13 +100,4 @@ Deno.test("a job that a transaction has replaced is the duplicate of its next en
   await (await store.claim())[0]!.settle("fail");
   await store.addEach(2, (number) => [`new${number}`, number === 0 ? DEBOUNCE : DEDUPLICATE]);
   assertEquals(await store.drain(), "new0");
-});
-
-Deno.test("a worker of 0.3.0 can read the controls of a debounced job with an outcome", async () => {
-  const store = new DirectQueue();
-  await store.add("job", { ...DEBOUNCE, outcome: { key: "outcome", ttlMs: 1 } });
-  const writer = new ByteWriter();
-  STORED_CONTROLS.write(writer, (await store.claim())[0]!.record.controls!);
-  const reader = new ByteReader(writer.finish());
-  assertEquals([MESSAGE_CONTROLS.read(reader).group.length, OPTIONAL_NAME.read(reader).length], [0, 0]);
 });

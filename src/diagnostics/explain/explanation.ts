@@ -180,8 +180,8 @@ function explainHeldQueues(leader: NodeReport): string[] {
       formatCount(blocked, "group of jobs is", "groups of jobs are")
     } blocked by a failed job: drafty queue groups QUEUE --blocked shows which`,
     isolating &&
-    `in ${formatCount(isolating, "queue")}, suspects (jobs whose claims keep lapsing) make workers run ` +
-      "one job at a time: drafty queue stats shows where",
+    `in ${formatCount(isolating, "queue")}, a job whose claims keep lapsing must run alone, so other ` +
+      "jobs wait: drafty queue stats shows where",
   ].filter((sentence) => typeof sentence === "string");
 }
 

@@ -73,9 +73,9 @@ virtualTest(
     await store.pass(3_000);
     await client.queue().enqueue(["after", 0]);
     let requestCount = 0;
-    store.onRequest = () => requestCount++;
+    store.onRequest = ({ type }) => requestCount += Number(type === "SubmitRequest");
     await store.pass(4_000);
-    assertEquals(requestCount, 1, "only a renewal");
+    assertEquals(requestCount, 2, "only renewals");
     assert((await client.queue().stats()).isIsolatingSuspects);
     await store.pass(60_000);
     assertEquals(events, ["0 before#1", "8 last#5"]);

@@ -202,17 +202,18 @@ export function formatTarget({ args: { tenant }, words: [name] }: TenantContext,
 }
 
 export function formatTenants(tenants: readonly TenantStats[], io: CliIo): string {
-  const rows = tenants.map((tenant) => {
-    const { age_ms } = tenantToJson(tenant, Date.now());
-    const age = age_ms === null ? "-" : formatDuration(age_ms);
-    return [
-      printable(tenant.name),
-      ...QUEUE_STATES.map((state) => tenant[state]),
-      age,
-      formatHolds(tenant) || "-",
-    ];
-  });
-  return table(["tenant", ...QUEUE_STATES, "age", "held"], rows, io);
+  const rows = tenants.map((tenant) => [
+    printable(tenant.name),
+    ...QUEUE_STATES.map((state) => tenant[state]),
+    ...formatAges(tenantToJson(tenant, Date.now())),
+    formatHolds(tenant) || "-",
+  ]);
+  return table(["tenant", ...QUEUE_STATES, "age", "running", "held"], rows, io);
+}
+
+/** The cells of the columns "age" and "running". */
+export function formatAges(stats: Record<"age_ms" | "claim_age_ms", number | null>): string[] {
+  return [stats.age_ms, stats.claim_age_ms].map((ageMs) => ageMs === null ? "-" : formatDuration(ageMs));
 }
 
 /** Makes a change that succeeds for any name, and so adds a note if the name may have been mistyped. */

@@ -10,6 +10,7 @@ import {
   DENO_QUEUE_LIMITS,
   type Duplicate,
   LEVEL,
+  MAX_JOB_TIMES_BYTES,
   MAX_QUEUE_DELAY_MS,
   type MessageControls,
   type Mutation,
@@ -66,7 +67,7 @@ export function planEnqueues(state: State, atomic: Atomic, mutations: readonly M
     if (rejection !== undefined) return { ...NO_ENQUEUES, rejection };
     duplicates.push(...plan.duplicates);
     if (added.length === 0) continue;
-    plan.bytes += Math.max(0, measureMessages(keys, added) - measureCompleted(state, atomic, keys));
+    plan.bytes += Math.max(0, measureMessages(state, keys, added) - measureCompleted(state, atomic, keys));
   }
   const queues = plans.filter(({ writes }) => writes.length > 0);
   const unknownKey = findUnknownAfterKey(state, atomic.database, queues);
@@ -135,10 +136,11 @@ function planOutcomes(
 }
 
 /** An upper bound for the quota usage of new messages. */
-function measureMessages(keys: QueueKeys, messages: readonly Enqueue[]): number {
+function measureMessages(state: State, keys: QueueKeys, messages: readonly Enqueue[]): number {
+  const timesBytes = state.featureLevel < LEVEL.jobTimes ? 0 : MAX_JOB_TIMES_BYTES;
   let bytes = computeEntryBytes(keys.marker.length, false);
   for (const { mutation: { ttlMs, expiresAtMs }, sizeBytes, controls, after } of messages) {
-    bytes += measureMessage(keys, sizeBytes, ttlMs + expiresAtMs > 0, controls);
+    bytes += measureMessage(keys, sizeBytes + timesBytes, ttlMs + expiresAtMs > 0, controls);
     // `sizeBytes` includes the value of the "after" key.
     if (after) {
       bytes += computeEntryBytes(keys.marker.length + METADATA_BYTES, false) +
@@ -249,7 +251,10 @@ export function checkQueueSpace(state: State, { queues }: EnqueuePlan): Uint8Arr
 export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan): Sliced<number> | undefined {
   if (plans.length === 0) return undefined;
   let deferredCount = 0;
-  const { databases, now } = state;
+  const { databases, now, featureLevel } = state;
+  const times = featureLevel < LEVEL.jobTimes
+    ? undefined
+    : { enqueuedAtMs: now.timeMs, startedAtMs: now.timeMs };
   for (const { key, value } of outcomes) writeOutcome(state, plans[0]!.keys.database, key, value);
   const queues = databases.open(QUEUE_DATABASE) as Database;
   for (const { keys, writes, superseded, opened } of plans) {
@@ -261,11 +266,11 @@ export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan):
       const delayMs = findDelayMs(mutation, now.timeMs);
       if (target) queue.replace(target, message, replacement?.ids.length ? undefined : delayMs);
       else {
-        const isDebounced = replacement !== undefined && state.featureLevel >= LEVEL.debouncedRetries;
+        const isDebounced = replacement !== undefined && featureLevel >= LEVEL.debouncedRetries;
         const stored = isDebounced ? { ...controls!, debounce: "waiting" as const } : controls;
         queue.schedule(
           id,
-          { deliveries: UNDELIVERED, body, controls: stored },
+          { deliveries: UNDELIVERED, body, controls: stored, times },
           delayMs,
           mutation.expiresAtMs > 0,
         );
