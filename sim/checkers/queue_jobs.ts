@@ -91,6 +91,8 @@ export interface Job {
   readonly hasDeadLetters: boolean;
   /** What it waits for, until it stops waiting. */
   after: Wait | undefined;
+  /** What it waits for again if it is retried after it has failed, from `LEVEL.repeatedWaits`. */
+  readonly again: { readonly keys: readonly Uint8Array[]; readonly timeoutMs: number } | undefined;
   /** Empty once the job has freed it. */
   deduplicationId: string;
   /** Whether an enqueue with `replace` has added or changed it, from `LEVEL.debouncedRetries`. */
@@ -371,6 +373,7 @@ export class JobsModel {
       } else if (target === undefined) {
         const id = { version: this.#version, position };
         const outcome = resolveOutcome(controls?.outcome, id);
+        const keys = after?.map((key) => key.slice());
         const job: Job = {
           ...NEW_JOB,
           id,
@@ -380,7 +383,8 @@ export class JobsModel {
           until: controls?.until ?? "finished",
           outcome,
           hasDeadLetters: keysIfUndelivered.length > 0,
-          after: after && { keys: after.map((key) => key.slice()), deadlineMs: this.#elapsedMs + ttlMs },
+          after: keys && { keys, deadlineMs: this.#elapsedMs + ttlMs },
+          again: keys && this.featureLevel >= LEVEL.repeatedWaits ? { keys, timeoutMs: ttlMs } : undefined,
           deduplicationId,
         };
         plan.push({ ...common, kind: "add", job, outcome, ...holder && { oldHolder: holder } });

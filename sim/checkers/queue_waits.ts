@@ -1,6 +1,7 @@
 /**
  * Checks, for `QueueChecker`, the jobs that wait for outcomes (the option `after`): that each becomes ready
- * early only if none of its keys is pending, that it then does, and that no key of its wait outlasts it.
+ * early only if none of its keys is pending, and that it then does. Only an operator's retry after a failure makes
+ * it wait again, and no key of its wait outlasts the job.
  *
  * @module
  */
@@ -17,7 +18,14 @@ const INDEX = QueueKeys.ofWaiterIndex(CHECKED_KEYS.database);
 const decoder = new TextDecoder();
 
 export class WaitsModel {
-  readonly counts = { releases: 0, slicedReleases: 0, timedOutWaits: 0, retriedWaits: 0, unknownKeys: 0 };
+  readonly counts = {
+    releases: 0,
+    slicedReleases: 0,
+    timedOutWaits: 0,
+    retriedWaits: 0,
+    repeatedWaits: 0,
+    unknownKeys: 0,
+  };
   readonly #jobs: JobsModel;
   readonly #sweeps: SweepsModel;
   readonly #outcomes: OutcomesModel;
@@ -59,13 +67,33 @@ export class WaitsModel {
     if (store.time.elapsedMs > this.#elapsedMs) this.#tickCount++;
     this.#elapsedMs = store.time.elapsedMs;
     for (const job of this.#jobs.all) {
-      if (job.after === undefined) continue;
       const { before, now } = job;
+      if (job.isRetried && before.state === "failed") this.#checkRetry(job, store);
+      else if (job.after === undefined) continue;
       // One that is released behind the due jobs of its group is delayed until now.
-      if (now.state !== "delayed" || now.dueMs !== before.dueMs) this.#checkRelease(job, job.after, store);
-      else this.#checkWait(job, job.after, store);
+      else if (now.state !== "delayed" || now.dueMs !== before.dueMs) {
+        this.#checkRelease(job, job.after, store);
+      } else this.#checkWait(job, job.after, store);
     }
     this.#checkIndex(store);
+  }
+
+  /** Checks that a failed job that is retried waits again exactly if one of its keys is pending, and for how long. */
+  #checkRetry(job: Job, { time }: Store): void {
+    const { keys = [], timeoutMs = 0 } = job.again ?? {};
+    const fail = (problem: string) =>
+      this.#jobs.fail("queue-waits", `retried job ${formatId(job.id)} ${problem}`);
+    const pending = keys.find((key) => this.#outcomes.isPending(key) === "yes");
+    if (job.now.state !== "delayed" || job.now.dueMs <= time.timeMs) {
+      if (pending !== undefined) fail(`at once, although "${decoder.decode(pending)}" is pending`);
+      return;
+    }
+    if (keys.every((key) => this.#outcomes.isPending(key) === "no")) {
+      fail("with a wait, although no key is pending");
+    }
+    if (job.now.dueMs < time.timeMs + timeoutMs) fail("without a fresh timeout");
+    job.after = { keys, deadlineMs: this.#elapsedMs + timeoutMs };
+    this.counts.repeatedWaits++;
   }
 
   #checkRelease(job: Job, { keys, deadlineMs }: Wait, store: Store): void {
@@ -95,11 +123,21 @@ export class WaitsModel {
     this.#jobs.fail("queue-waits", `left job ${formatId(job.id)} waiting, although its keys have ended`);
   }
 
-  /** Checks that only the waiting jobs have keys for a wait: one in their queue, and one in the index. */
+  /**
+   * Checks that only the waiting jobs have keys for a wait, one in their queue and one in the index, and that only
+   * the other jobs that can wait again have a key for that.
+   */
   #checkIndex(store: Store): void {
-    const waiting = [...this.#jobs.all, ...this.#sweeps.unfreed].filter(({ after }) => after);
-    for (const range of [CHECKED_KEYS.range("after"), INDEX.range("waiter")]) {
-      const ids = new Set(waiting.map(({ id }) => formatId(id)));
+    const stored = [...this.#jobs.all, ...this.#sweeps.unfreed];
+    const waiting = stored.filter(({ after }) => after);
+    for (
+      const [range, owners] of [
+        [CHECKED_KEYS.range("after"), waiting],
+        [INDEX.range("waiter"), waiting],
+        [CHECKED_KEYS.range("again"), stored.filter(({ after, again }) => again && !after)],
+      ] as const
+    ) {
+      const ids = new Set(owners.map(({ id }) => formatId(id)));
       const left = readKeys(store, range).map((key) => formatId(QueueKeys.parseId(key))).find((id) =>
         !ids.delete(id)
       );

@@ -351,6 +351,13 @@ export const QUEUE_CONTROL_MUTANTS: readonly Mutant[] = [
     settings: SETTINGS,
   },
   {
+    name: "retried-parent-starts-at-once",
+    summary: "a failed job with `after` that is retried does not wait for its retried children",
+    origin: "drafty 0.5.0",
+    ...withoutRule("repeatedWaits", "atomic"),
+    settings: SETTINGS,
+  },
+  {
     name: "purge-leaves-waiter",
     summary: "a purge deletes a waiting job, but not its key in the index of waiting jobs",
     origin: "an index that is outside the purged queue",

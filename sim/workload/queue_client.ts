@@ -56,6 +56,8 @@ const FAN_OUT_JOBS = 120;
 const FAN_OUT_CHANCE = 0.1;
 /** The share of the clients that let a job fail by its lapses. */
 const LAPSES_CHANCE = 0.3;
+/** The share of the clients that let a child and its parent fail, and retry them. */
+const FAILED_FLOW_CHANCE = 0.5;
 const EMPTY: Uint8Array = new Uint8Array();
 const NO_SETTINGS = Object.keys(DEFAULT_SETTINGS).map((name) => ({ name, value: 0 }) as SettingChange);
 const ERROR_SUMMARY: JobResult = { json: encoder.encode('"summary"'), error: "" };
@@ -115,6 +117,7 @@ export class QueueClient {
       ...random.chance(CROWD_CHANCE) ? this.#planCrowd() : [],
       ...random.chance(FLOOD_CHANCE) ? this.#planFlood() : [],
       ...random.chance(LAPSES_CHANCE) ? this.#planLapses() : [],
+      ...random.chance(FAILED_FLOW_CHANCE) ? this.#planFailedFlow() : [],
       ...random.chance(FAN_OUT_CHANCE) ? this.#planFanOut() : [],
     ];
     this.#actionsBeforeScript = 10 + random.below(30);
@@ -240,6 +243,34 @@ export class QueueClient {
     const claim = () =>
       this.#submit("consume", { ...this.#createConsume(1), acceptsSuspect: true, ttlMs: 1 });
     return [() => this.#enqueue([job()]), ...Array(MAX_LAPSES).fill(claim)];
+  }
+
+  /** The steps with which a child and then its parent fail, and are retried together or in either order. */
+  #planFailedFlow(): (() => void)[] {
+    const random = this.#random;
+    const key = `flow-${this.#client.id}`;
+    const child = createJob({ priority: 4, outcome: { key, ttlMs: 60_000 } });
+    const after = { keys: [key], timeoutMs: random.pick([500, 60_000]) };
+    const parent = createJob({ priority: 4, group: random.pick(GROUPS) || undefined, after });
+    const failed: MessageId[] = [];
+    const claim = () => this.#submit("consume", { ...this.#createConsume(1), ttlMs: 2_000 });
+    const fail = () => {
+      const updates = this.#claims.splice(-1).map((each): ClaimUpdate => ({
+        ...each,
+        action: "failPermanently",
+        error: "",
+      }));
+      failed.push(...updates.map(({ id }) => id));
+      this.#submit("consume", { ...this.#createConsume(0), updates });
+    };
+    const retry = () => {
+      if (failed.length > 0 && random.chance(0.5)) {
+        for (const id of random.chance(0.7) ? failed : failed.reverse()) this.#changeOne("retry", id);
+      } else {
+        this.#submit("changeMessages", { ...QUEUE, action: "retry", state: "failed", ids: [], limit: 10 });
+      }
+    };
+    return [() => this.#enqueue([child, parent]), claim, fail, claim, fail, retry];
   }
 
   /** The steps with which a job ends that has more waiters than one command releases. Its key may be taken again. */

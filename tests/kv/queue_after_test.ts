@@ -1,6 +1,13 @@
 /** Jobs that wait for the outcomes of other jobs. */
 import { assert, assertEquals, assertLessOrEqual, assertRejects } from "@std/assert";
-import { encodeQueueMessage, LEVEL, MAX_AFTER_KEYS, MAX_LAPSES, NO_JOB_RESULT } from "../../packraft/mod.ts";
+import {
+  type ClaimUpdate,
+  encodeQueueMessage,
+  LEVEL,
+  MAX_AFTER_KEYS,
+  MAX_LAPSES,
+  NO_JOB_RESULT,
+} from "../../packraft/mod.ts";
 import {
   createEnqueue,
   createQueueCalls,
@@ -14,6 +21,7 @@ import {
 import { NO_CONTROLS } from "../../src/calls/queue_controls.ts";
 import { KeyValueMachine, requiredCommandLevel } from "../../src/kv/mod.ts";
 import { weighCommand } from "../../src/kv/command_table.ts";
+import { EXPIRY_OVERHEAD_BYTES } from "../../src/kv/quota.ts";
 import { bytes } from "../support/kv/commands.ts";
 import { type ClaimedJob, DirectQueue, textPayload } from "../support/kv/direct_queue.ts";
 import { mutation } from "../support/kv/store_commands.ts";
@@ -51,6 +59,25 @@ class Store extends DirectQueue {
       this.listParts().filter((part) => ["after", "waiter", "ended"].includes(part as string)),
       [],
     );
+  }
+
+  async settleParent(action: ClaimUpdate["action"], delayMs = 0): Promise<void> {
+    const { version: claim } = await this.parents.consume({ limit: 1, ttlMs: TIMEOUT_MS });
+    const [record] = await this.parents.readClaimed(claim);
+    await this.parents.update({ action, id: record!.id, claim, error: "", delayMs });
+  }
+
+  /** Lets the child "key" fail, and then its parent. Retries the child, and resolves to the parent's id. */
+  async failFlow(options: EnqueueOptions = {}): Promise<string> {
+    await (await this.startChild("key")).settle("failPermanently");
+    const id = await this.addParent({ ...after("key"), ...options });
+    await this.settleParent("failPermanently");
+    await this.queue.retryAll();
+    return id;
+  }
+
+  async findReason(id: string): Promise<unknown> {
+    return (await this.parents.find(id))?.waitsFor?.reason;
   }
 }
 
@@ -300,4 +327,93 @@ Deno.test("the keys that a job waits for count towards the size of a batch", () 
     weighCommand(encodeCommand("atomic", { database: "", checks: [], mutations })),
     MAX_AFTER_KEYS,
   );
+});
+
+Deno.test("a retried parent waits for its retried child in its group's place, also in a full store", async () => {
+  const store = new Store();
+  const id = await store.failFlow({ group: "g" });
+  const next = await store.addParent({ group: "g" });
+  store.machine.quota = { effectiveBytes: 1 };
+  const { usedBytes } = await store.parents.stats();
+  await store.parents.retryAll();
+  assertEquals([await store.findReason(id), await store.findReason(next)], ["outcomes", "group"]);
+  // Only the expiry of its delay is new, which was set aside.
+  assertLessOrEqual((await store.parents.stats()).usedBytes, usedBytes + EXPIRY_OVERHEAD_BYTES);
+  assertEquals(await store.drain(), "key");
+  await store.settleParent("acknowledge");
+  assertEquals([await store.parents.find(id), store.listParts().includes("again")], [undefined, false]);
+});
+
+Deno.test("a retried parent has a fresh timeout, and a second retry starts it now", async () => {
+  for (const isRetriedTwice of [false, true]) {
+    const store = new Store();
+    const id = await store.failFlow();
+    store.pass(2 * TIMEOUT_MS);
+    await store.parents.changeOne("retry", id);
+    store.pass(TIMEOUT_MS - 1);
+    assertEquals(await store.countReady(), 0);
+    if (isRetriedTwice) await store.parents.changeOne("retry", id);
+    else store.pass(1);
+    assertEquals(await store.countReady(), 1);
+    store.assertNoIndex();
+  }
+});
+
+Deno.test("no backoff, postponement or lapse makes a parent wait again", async () => {
+  const store = new Store();
+  await (await store.startChild("key")).settle("failPermanently");
+  await store.addParent({ ...after("key"), backoffScheduleMs: [10] });
+  await store.queue.retryAll();
+  const interruptions = [
+    () => store.settleParent("fail"),
+    () => store.settleParent("postpone", 10),
+    () => store.parents.consume({ limit: 1, ttlMs: 10 }),
+  ];
+  for (const interrupt of interruptions) {
+    await interrupt();
+    store.pass(10);
+    assertEquals(await store.countReady(), 1);
+  }
+});
+
+Deno.test("retryAll() runs a chain of three in order, even if the last has failed first", async () => {
+  const store = new Store();
+  const jobs = [await store.startChild("a")];
+  for (const [key, earlier] of [["b", "a"], ["c", "b"]] as const) {
+    await store.add(key, { ...outcome(key), ...after(earlier) });
+    store.pass(TIMEOUT_MS);
+    jobs.push({ ...(await store.claim())[0]!, id: "" });
+  }
+  for (const job of jobs.reverse()) {
+    await job.settle("failPermanently");
+    store.pass(1);
+  }
+  assertEquals([await store.queue.retryAll(), (await store.queue.stats()).ready], [3, 1]);
+  assertEquals(await store.drain(), "a b c");
+});
+
+Deno.test("one command retries only a few parents that have many keys", async () => {
+  const store = new Store();
+  await (await store.startChild("key")).settle("acknowledge");
+  for (let count = 0; count < 10; count++) {
+    await store.addParent(after(...Array(MAX_AFTER_KEYS).fill("key")));
+    store.pass(0);
+    await store.settleParent("failPermanently");
+  }
+  const batchEnds: number[] = [];
+  await store.parents.retryAll(undefined, (done) => batchEnds.push(done));
+  assertEquals(batchEnds, [4, 8, 10]);
+});
+
+Deno.test("a parent from the level before waits only once", async () => {
+  const store = new Store();
+  store.machine.getFeatureLevel = () => LEVEL.repeatedWaits - 1;
+  const child = await store.startChild("key");
+  await store.addParent(after("key"));
+  store.machine.getFeatureLevel = () => LEVEL.repeatedWaits;
+  await child.settle("failPermanently");
+  await store.settleParent("failPermanently");
+  await store.queue.retryAll();
+  await store.parents.retryAll();
+  assertEquals(await store.countReady(), 1);
 });

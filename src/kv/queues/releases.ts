@@ -58,7 +58,7 @@ export function examineWaiter(
   const id = QueueKeys.parseId(waiter.key);
   const transitions = new QueueTransitions(state, index.store, QueueKeys.of(database, waiter.value.rest()));
   const { entries } = transitions.queue;
-  const keys = readAfter(entries, id)?.keys ?? [];
+  const { keys = [], timeoutMs = 0 } = readAfter(entries, id) ?? {};
   if (keys.length / KEYS_PER_STEP > maxSteps) return Infinity;
   index.delete(index.keys.ended(key));
   index.delete(index.keys.waiter(key, id));
@@ -67,7 +67,7 @@ export function examineWaiter(
   const pending = keys.keys().filter((at) => isPending(state, database, keys[at]!)).toArray();
   const position = pending[pending.length >> 1];
   let copiedBytes = keys.reduce((sum, { length }) => sum + length, 0);
-  if (position !== undefined) startWaiting(state, entries, id, { keys, position });
+  if (position !== undefined) startWaiting(state, entries, id, { keys, position, timeoutMs });
   else copiedBytes += transitions.release(id);
   // The next waiter comes after whatever has expired so far, such as lapsed claims and other "ended" keys.
   notifyWaiters(state, index, key);

@@ -6,6 +6,9 @@
  * then moves the waiters on to other pending keys, or releases them. So the end of a job takes constant work,
  * and never opens a queue that its command has open already.
  *
+ * When its wait is over, the job keeps the list in an "again" key. If it then fails for good and an operator
+ * retries it, it waits again.
+ *
  * The keys are not part of the message, so consumers read it like any other.
  *
  * @module
@@ -30,6 +33,17 @@ export function readAfter(entries: QueueEntries, id: MessageId): After | undefin
   return value && AFTER.read(new ByteReader(value.slice()));
 }
 
+/** Returns a copy of what a job has waited for, if it can wait again. */
+export function readAgain(entries: QueueEntries, id: MessageId): After | undefined {
+  const value = entries.summary.againCount > 0 ? entries.get(entries.keys.again(id)) : undefined;
+  return value && AFTER.read(new ByteReader(value.slice()));
+}
+
+/** Called when a job is deleted, or waits again. */
+export function deleteAgain(entries: QueueEntries, id: MessageId): void {
+  if (entries.summary.againCount > 0) entries.delete(entries.keys.again(id));
+}
+
 /** Indexes a delayed message under the key at `after.position`. It must have no other "waiter" key. */
 export function startWaiting(state: State, entries: QueueEntries, id: MessageId, after: After): void {
   const [index, key] = [openIndex(entries), after.keys[after.position]!];
@@ -39,12 +53,13 @@ export function startWaiting(state: State, entries: QueueEntries, id: MessageId,
 }
 
 /** Called when a message leaves the delayed state, for whatever reason. */
-export function stopWaiting(entries: QueueEntries, id: MessageId): void {
+export function stopWaiting(entries: QueueEntries, id: MessageId, isDeleted: boolean): void {
   const after = readAfter(entries, id);
   if (after === undefined) return;
   const index = openIndex(entries);
   entries.delete(entries.keys.after(id));
   index.delete(index.keys.waiter(after.keys[after.position]!, id));
+  if (!isDeleted && after.timeoutMs > 0) entries.write(entries.keys.again(id), AFTER, after);
 }
 
 /** Writes an outcome key's "ended" key, if it has waiters and is not pending. See `releases.ts`. */

@@ -60,6 +60,14 @@ Deno.test("a job that has failed by its lapses comes back only at an older level
   }
 });
 
+slowTest("the workload retries failed parents while their children are pending", () => {
+  const { log, checker } = createCheckedLog(FEATURE_LEVELS.length);
+  for (let seed = 1; seed <= 10 && checker.counts.repeatedWaits === 0; seed++) {
+    runQueueWorkload(log, seed, 4_000);
+  }
+  assertGreater(checker.counts.repeatedWaits, 0);
+});
+
 // The simulator reaches the latest feature level before its first job, so only this test raises the level
 // while jobs are queued. To try more seeds, give their number after `--` on the command line.
 for (let seed = 1; seed <= Number(Deno.args[0] ?? 4); seed++) {

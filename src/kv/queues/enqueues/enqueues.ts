@@ -144,7 +144,7 @@ function measureMessages(state: State, keys: QueueKeys, messages: readonly Enque
     // `sizeBytes` includes the value of the "after" key.
     if (after) {
       bytes += computeEntryBytes(keys.marker.length + METADATA_BYTES, false) +
-        measureWaiterHeadroom(keys, after);
+        measureWaiterHeadroom(keys, Math.max(...after.map(({ length }) => length)));
     }
   }
   return bytes;
@@ -274,7 +274,9 @@ export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan):
           delayMs,
           mutation.expiresAtMs > 0,
         );
-        if (after) startWaiting(state, queue.queue.entries, id, { keys: after, position: after.length - 1 });
+        if (after === undefined) continue;
+        const timeoutMs = featureLevel < LEVEL.repeatedWaits ? 0 : delayMs;
+        startWaiting(state, queue.queue.entries, id, { keys: after, position: after.length - 1, timeoutMs });
       }
     }
     queue.finish();
