@@ -112,6 +112,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "fence-outlives-delivery": { scenario: "queue-endings", violates: "queue-claims" },
   "waits-for-last-key": { scenario: "queue-waits", violates: "queue-waits" },
   "waiter-not-released": { scenario: "queue-waits", violates: "queue-waits" },
+  "retried-parent-starts-at-once": { scenario: "queue-retries", violates: "queue-waits" },
   "purge-leaves-waiter": { scenario: "queue-waits", violates: "queue-waits" },
   "last-page-lost": { scenario: "torn-snapshot", violates: "expectation" },
   "keeps-log-after-snapshot": { scenario: "two-snapshots", violates: "no-crash" },

@@ -374,6 +374,24 @@ export const STORE_SCENARIOS = [
     for (let count = 0; count < 6; count++) claim();
   }),
 
+  scenario("queue-retries", {
+    nodes: 3,
+    description: "a failed parent that is retried waits for its retried child",
+    source: "drafty",
+  }, (c) => {
+    c.elect(1);
+    const { enqueue, claim, claimOne, update } = createQueueSteps(c);
+    const key = OUTCOME_KEYS[0]!;
+    c.advance(1_000); // for the feature level to be raised
+    const child = enqueue(`enqueue a job with the outcome "${key}"`, { outcome: { key, ttlMs: 60_000 } });
+    const parent = enqueue("enqueue a job that waits for it", { after: { keys: [key], timeoutMs: 60_000 } });
+    for (const id of [child, parent]) update({ action: "failPermanently", id, claim: claimOne(id) });
+    const retry = { ...QUEUE, action: "retry", state: "failed", ids: [], limit: 2 } as const;
+    c.store.submit("retry both", "changeMessages", retry);
+    update({ action: "acknowledge", id: child, claim: claimOne(child) });
+    claim();
+  }),
+
   scenario("watch-resumes", {
     nodes: 3,
     description: "a resumed watch starts with the very next change",

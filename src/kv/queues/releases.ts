@@ -28,7 +28,7 @@ const STEPS_PER_JOB = 4;
  */
 export function releaseWaiters(state: State, database: string, jobCount = Infinity): void {
   const store = state.databases.get(QUEUE_DATABASE)?.entries;
-  if (!store?.queueUsage!.waiterIndexCounts.ended) return;
+  if (!store?.queueUsage!.waitCounts.ended) return;
   const index = new QueueEntries(store, QueueKeys.ofWaiterIndex(database), state);
   let steps = Math.min(STEPS_PER_COMMAND, jobCount * STEPS_PER_JOB);
   for (let ended; steps > 0 && (ended = index.peekFirst(index.keys.range("ended")));) {

@@ -13,8 +13,16 @@
  *
  * @module
  */
-import { ByteReader, MAX_AFTER_KEY_BYTES, type MessageId } from "../../../packraft/mod.ts";
-import { QueueKeys } from "../../encodings/mod.ts";
+import {
+  ByteReader,
+  compareBytes,
+  LEVEL,
+  MAX_AFTER_KEY_BYTES,
+  type MessageId,
+  nextKey,
+  QUEUE_DATABASE,
+} from "../../../packraft/mod.ts";
+import { QueueKeys, type Sliced } from "../../encodings/mod.ts";
 import { QueueEntries } from "./entries.ts";
 import { isPending } from "./outcomes.ts";
 import { AFTER, type After } from "./records.ts";
@@ -64,8 +72,36 @@ export function stopWaiting(entries: QueueEntries, id: MessageId, isDeleted: boo
 
 /** Writes an outcome key's "ended" key, if it has waiters and is not pending. See `releases.ts`. */
 export function notifyWaiters(state: State, entries: QueueEntries, key: Uint8Array): void {
-  if (entries.store.queueUsage!.waiterIndexCounts.waiter === 0 || key.length > MAX_AFTER_KEY_BYTES) return;
+  if (entries.store.queueUsage!.waitCounts.waiter === 0 || key.length > MAX_AFTER_KEY_BYTES) return;
   const index = openIndex(entries);
   if (!index.hasAny(index.keys.waiters(key)) || isPending(state, index.keys.database, key)) return;
   index.put(index.keys.ended(key), EMPTY, index.expireAfter(0));
+}
+
+/**
+ * Whether the index has entries without a job. Each waiting job has one "after" key and one "waiter" key, but
+ * dropping a database deletes its queues as a range, which leaves out the index.
+ */
+export function hasOrphanedWaiters(state: State): boolean {
+  const counts = state.databases.get(QUEUE_DATABASE)?.entries.queueUsage?.waitCounts;
+  return counts !== undefined && counts.waiter > counts.after && state.featureLevel >= LEVEL.orphanedWaiters;
+}
+
+/** Deletes the "waiter" keys that have no job. It visits the databases from the key `from` until none is left. */
+export function* deleteOrphanedWaiters(state: State, from = EMPTY): Sliced {
+  const queues = state.databases.get(QUEUE_DATABASE);
+  if (queues === undefined) return;
+  const { entries: store } = queues;
+  for (let first; hasOrphanedWaiters(state) && (first = store.peekFirst({ from, before: EMPTY }));) {
+    const key = first.key.slice();
+    const index = QueueKeys.ofWaiterIndex(QueueKeys.parse(key).database);
+    const waiters = index.range("waiter");
+    if (index.contains(key) && index.isIn("waiter", key)) {
+      const after = QueueKeys.of(index.database, first.value.rest()).after(QueueKeys.parseId(key));
+      if (store.measureKey(after) === 0) store.delete(key, state.now);
+      from = nextKey(key);
+    } else from = compareBytes(key, waiters.from) < 0 ? waiters.from : nextKey(key);
+    yield;
+  }
+  state.databases.updateTotals(queues);
 }

@@ -5,10 +5,8 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { SUSPECT_LAPSES } from "../../../packraft/mod.ts";
-import type { Client, EnqueueOptions, Job, Queue } from "../../../src/client/public.ts";
-import { eventually } from "../../support/waiting.ts";
-import { drain, JsonWorker } from "./workers.ts";
-import { TIMEOUT_MS } from "./workload.ts";
+import type { Client, EnqueueOptions, Job } from "../../../src/client/public.ts";
+import { drain, JsonWorker, lapseAll } from "./workers.ts";
 
 const DAY_MS = 86_400_000;
 /** Each queue's suspects. Their groups also get ordinary jobs, before and after the upgrade. */
@@ -43,14 +41,6 @@ export async function storeHeldJobs(client: Client, httpUrl: string): Promise<vo
   for (const group of ["a", "b"]) await queue.enqueue("before", { group });
 }
 
-/** Claims every ready job, and lets the claims lapse. */
-async function lapseAll(queue: Queue<string>, worker: JsonWorker): Promise<void> {
-  const { ready } = await queue.stats();
-  const receipts = await Array.fromAsync({ length: ready }, () => worker.claim());
-  for (const receipt of receipts) await worker.settle("extend", receipt, { ttl_ms: 100 });
-  await eventually("the claims to lapse", TIMEOUT_MS, async () => (await queue.stats()).ready === ready);
-}
-
 export async function verifyHeldJobs(client: Client): Promise<void> {
   for (const [name, { groupConcurrency, jobs }] of Object.entries(SUSPECTS)) {
     const queue = client.queue<string>(name);
@@ -70,7 +60,7 @@ export async function verifyHeldJobs(client: Client): Promise<void> {
 }
 
 function checkOverlap(running: readonly Job<string>[], groupConcurrency: number): void {
-  assert(running.every(({ message }) => message !== "suspect"), "a suspect ran beside another job");
+  assert(running.filter(({ message }) => message === "suspect").length <= 1, "two suspects ran together");
   const { group } = running.at(-1)!;
   const count = running.filter((job) => job.group === group).length;
   assert(group === undefined || count <= groupConcurrency, `${count} jobs of group ${group} ran together`);

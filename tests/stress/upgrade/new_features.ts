@@ -4,9 +4,10 @@
  *
  * @module
  */
-import { assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { QUEUE_DATABASE, SUSPECT_LAPSES } from "../../../packraft/mod.ts";
 import { type Client, ClientError, type Queue } from "../../../src/client/public.ts";
-import { JsonWorker } from "./workers.ts";
+import { JsonWorker, lapseAll } from "./workers.ts";
 
 /** What each use of a feature gets. The queue is new, and the worker claims from it. */
 interface Context {
@@ -19,56 +20,58 @@ type Use = (context: Context) => Promise<unknown>;
 const ttlMs = 60_000;
 
 /** New commands. Each must fail with `levelTooLow` until every node is upgraded, and then succeed. */
-const COMMANDS: Readonly<Record<string, Use>> = {
-  "an enqueue with an outcome prefix": ({ queue }) =>
-    queue.enqueue("job", { outcome: { prefix: `${queue.name}/`, ttlMs } }),
-  "an enqueue after another job": async ({ queue }) => {
-    const { outcomeKey } = await queue.enqueue("child", { outcome: { key: queue.name, ttlMs } });
-    await queue.enqueue("parent", { after: { keys: [outcomeKey], timeoutMs: ttlMs } });
-  },
-};
+const COMMANDS: Readonly<Record<string, Use>> = {};
 
 /** New queries. Each must ask for an upgrade at a node of the last release, and succeed at an upgraded one. */
 const QUERIES: Readonly<Record<string, Use>> = {};
 
 /** New rules for existing commands, with what `observe` must return below the level and above it. */
 const RULES: Readonly<Record<string, { observe: Use; below: unknown; above: unknown }>> = {
-  "a late acknowledgement leaves a failed job failed": {
+  "a job has its times, and is found by its deduplication id": {
     async observe({ queue, worker }) {
-      const { id } = await queue.enqueue("job");
-      // On a slow host, so short a claim could lapse before the worker gets it.
-      const late = await worker.claim();
-      await worker.settle("extend", late, { ttl_ms: 100 });
-      await worker.settle("fail", await worker.claim(), { retry: false });
-      await worker.settle("acknowledge", late).catch(() => {});
+      await queue.enqueue("job", { deduplication: { id: "own", until: "finished" } });
+      await worker.claim();
+      const { enqueuedAt, time } = (await queue.find("own"))!;
+      return [enqueuedAt, time, (await queue.stats()).claimedSince].map((each) => each instanceof Date);
+    },
+    below: [false, false, false],
+    above: [true, true, true],
+  },
+  "a retried parent waits for its retried child": {
+    async observe({ queue, worker }) {
+      const { outcomeKey } = await queue.enqueue("child", { outcome: { key: queue.name, ttlMs } });
+      const { id } = await queue.enqueue("parent", { after: { keys: [outcomeKey], timeoutMs: ttlMs } });
+      for (let count = 0; count < 2; count++) {
+        await worker.settle("fail", await worker.claim(), { retry: false });
+      }
+      await queue.retryAll();
       return (await queue.get(id))?.state;
     },
-    below: undefined,
-    above: "failed",
+    below: "ready",
+    above: "delayed",
   },
-  "an outcome names its queue, and leaves out an error's cause": {
-    async observe({ client, queue }) {
-      const enqueued = await queue.enqueue("job", {
-        outcome: { key: queue.name, ttlMs },
-        backoffScheduleMs: [],
-      });
-      const stop = new AbortController();
-      const fail = () => Promise.reject(new Error("on purpose", { cause: "secret" }));
-      await queue.listen(fail, { signal: stop.signal, onError() {}, onFailed: () => stop.abort() });
-      const outcome = await client.waitForOutcome(enqueued);
-      return [outcome.queue === queue.name, outcome.state === "failed" && outcome.error];
+  "an ordinary job starts between two suspects": {
+    async observe({ queue, worker }) {
+      for (let count = 0; count < 2; count++) await queue.enqueue("suspect");
+      for (let lapse = 0; lapse < SUSPECT_LAPSES; lapse++) await lapseAll(queue, worker);
+      const { id } = await queue.enqueue("other");
+      for (let count = 0; count < 2; count++) await worker.claim();
+      return (await queue.get(id))?.state;
     },
-    below: [false, "Error: on purpose\ncaused by: secret"],
-    above: [true, "Error: on purpose"],
+    below: "ready",
+    above: "claimed",
   },
-  "the last enqueue of a transaction takes a shared key": {
+  "a dropped database leaves no index of waiting jobs": {
     async observe({ client, queue: { name } }) {
-      const options = { outcome: { key: name, ttlMs } };
-      await client.atomic().enqueue(`${name}-z`, 0, options).enqueue(`${name}-a`, 1, options).commit();
-      return (await client.getOutcomes([name]))[0]!.id.slice(-1);
+      await client.database(name).atomic()
+        .enqueue("flow", "child", { outcome: { key: ["child"], ttlMs } })
+        .enqueue("flow", "parent", { after: { keys: [["child"]], timeoutMs: ttlMs } }).commit();
+      await client.dropDatabase(name);
+      const keys = await client.database(QUEUE_DATABASE).list({ prefix: [name] }).toArray();
+      return keys.some(({ keyTuple }) => keyTuple[2] === "waiter");
     },
-    below: "0",
-    above: "1",
+    below: true,
+    above: false,
   },
 };
 
@@ -97,6 +100,10 @@ export class NewFeatures {
   async assertAboveLevel(): Promise<void> {
     for (const use of Object.values({ ...COMMANDS, ...QUERIES })) await this.#run(use);
     await this.#assertRules("above");
+    // The databases that were dropped below the level have lost their index too.
+    for await (const { keyTuple } of this.client.database(QUEUE_DATABASE).list()) {
+      assert(!String(keyTuple[0]).startsWith("feature-"), `${keyTuple} is left`);
+    }
   }
 
   async #assertRules(side: "below" | "above"): Promise<void> {

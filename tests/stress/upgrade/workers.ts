@@ -83,3 +83,11 @@ export async function drain(
   assertEquals(errors, []);
   return starts;
 }
+
+/** Claims every ready job, and lets the claims lapse. */
+export async function lapseAll(queue: Queue<string>, worker: JsonWorker): Promise<void> {
+  const { ready } = await queue.stats();
+  const receipts = await Array.fromAsync({ length: ready }, () => worker.claim());
+  for (const receipt of receipts) await worker.settle("extend", receipt, { ttl_ms: 100 });
+  await eventually("the claims to lapse", TIMEOUT_MS, async () => (await queue.stats()).ready === ready);
+}
