@@ -19,8 +19,10 @@ import {
   formatMessageId,
   type MessageLocation,
   QUEUE_STATES,
+  queueKeyPrefix,
   QueueKeys,
   type QueueState,
+  tuplePrefixRange,
 } from "../../../src/encodings/mod.ts";
 import type { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { isSubqueued } from "../../../src/kv/queues/subqueues.ts";
@@ -53,6 +55,7 @@ const RESULTS = [
   { json: bytes('"text"'), error: "" },
   { ...NO_JOB_RESULT, error: "too large" },
 ];
+const OUTCOME_KEYS = ["o", "o1", "o2"];
 const UNKNOWN_ID: MessageId = { version: 1, position: 0 };
 const NO_BYTES = new Uint8Array();
 
@@ -95,6 +98,14 @@ export class RandomQueueCommands {
       () => this.#createClaimedTransaction(name),
       () =>
         random.chance(0.1) ? encodeStoreCommand("dropDatabase", { database: QUEUE_DATABASE }) : enqueue(1),
+      // As a client drops a database's queues.
+      () =>
+        random.chance(0.1)
+          ? encodeStoreCommand("deleteRange", {
+            database: QUEUE_DATABASE,
+            ...tuplePrefixRange(queueKeyPrefix("")),
+          })
+          : enqueue(1),
       () => encodeStoreCommand("purgeGroup", { ...name, group, state, limit }),
       () =>
         encodeStoreCommand("purge", {
@@ -112,7 +123,7 @@ export class RandomQueueCommands {
     return random.pick(random.chance(0.6) ? common : occasional)();
   }
 
-  /** Any query but `queueMessage` and `queueStats`, which have gained results. */
+  /** Any query but `queueMessage` and `queueStats`, which report fewer isolations than the last release does. */
   createQuery(): Uint8Array {
     const { random } = this;
     const name = this.#pickQueue();
@@ -154,22 +165,28 @@ export class RandomQueueCommands {
       deduplicationId: isDeduplicated ? bytes("d") : NO_BYTES,
       until: isDeduplicated && random.chance(0.7) ? "started" as const : "finished" as const,
       outcome: this.#hasOutcomes && random.chance(isDeduplicated ? 0.9 : 0.4)
-        ? { key: bytes(isDeduplicated ? "o" : random.pick(["o", "o1", "o2"])), ttlMs: 3_000 }
+        ? { key: bytes(isDeduplicated ? "o" : random.pick(OUTCOME_KEYS)), ttlMs: 3_000 }
         : undefined,
     };
     const hasControls = this.machine.getFeatureLevel() >= LEVEL.queueControls &&
       (isDeduplicated || controls.outcome || isSubqueued({ ...controls, sequence: 0 }));
     const isDebounced = hasTenants && controls.until === "started" && random.chance(0.7);
+    const waits = this.machine.getFeatureLevel() >= LEVEL.after && !isDebounced && random.chance(0.3);
+    const after = OUTCOME_KEYS.map((key) => bytes(key)).filter((key) =>
+      waits && this.machine.view("", key) !== undefined && `${key}` !== `${controls.outcome?.key}`
+    );
     const value = queueMessage(
       {
         value: new Uint8Array(random.pick([0, 5, 200])).fill(random.below(256)),
         backoffScheduleMs: random.pick([[], [0, 20], [600]]),
         keysIfUndelivered: random.chance(0.1) ? [bytes("k0")] : [],
       },
-      hasControls ? controls : undefined,
+      hasControls || after.length > 0 ? controls : undefined,
       isDebounced ? { ids: [], writable: [] } : undefined,
+      after.length > 0 ? after : undefined,
     );
-    return mutation("enqueue", random.pick(QUEUES), value, { ttlMs: random.pick([0, 0, 30, 2_000]) });
+    const ttlMs = random.pick(after.length > 0 ? [30, 2_000] : [0, 0, 30, 2_000]);
+    return mutation("enqueue", random.pick(QUEUES), value, { ttlMs });
   }
 
   get #hasOutcomes(): boolean {

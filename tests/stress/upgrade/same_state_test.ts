@@ -1,7 +1,7 @@
 /** During a rolling upgrade, two builds apply one log and send each other snapshots. */
 import { assertEquals } from "@std/assert";
 import { pathToFileURL } from "node:url";
-import { FEATURE_LEVELS, STORE_QUERIES } from "../../../packraft/mod.ts";
+import { FEATURE_LEVELS } from "../../../packraft/mod.ts";
 import { Random } from "../../../sim/platform/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { hashBytes } from "../../../src/state_machine/mod.ts";
@@ -84,13 +84,7 @@ function compareMachines(
 
     // Readers advance slowly, so that writes come between their pages.
     const query = isForQueue ? queueCommands.createQuery() : commands.createQuery(getRevision);
-    // This build reads a short history in one step, so no write may come between the release's pages either.
-    const isOneStep = query[1] === STORE_QUERIES.keyHistory.number;
-    if (random.chance(0.3)) {
-      openReader((machine) =>
-        isOneStep ? Array.from(machine.query(query), (page) => page.slice()) : machine.query(query)
-      );
-    }
+    if (random.chance(0.3)) openReader((machine) => machine.query(query));
     if (random.chance(0.02)) openReader((machine) => machine.snapshot());
     if (readers.length > 0) {
       const at = random.below(readers.length);
