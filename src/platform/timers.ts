@@ -13,14 +13,13 @@
  *
  * @module
  */
+import { TICKS_PER_IO_POLL } from "../sockets/mod.ts";
 
 /**
  * The time limit for counting ticks until Deno's next I/O poll, when there is no backlog. In a busy process,
  * the ticks could otherwise take seconds.
  */
 const MAX_WAIT_MS = 20;
-/** The number of event loop ticks between Deno's I/O polls. They take 0.4 ms if they are empty. */
-const TICKS_PER_IO_POLL = 61;
 /**
  * A backlog of socket reads is assumed only with at least this many open sockets. Fewer cannot form a backlog
  * that is worth the additional polls.

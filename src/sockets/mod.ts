@@ -15,6 +15,9 @@ import type { TLSSocket } from "node:tls";
  */
 const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
 
+/** The number of event loop ticks after which Deno polls its sockets, if the loop is never idle. */
+export const TICKS_PER_IO_POLL = 61;
+
 /** Creates the error for a socket that closed, without an error of its own, before it was ready for use. */
 function createClosedError(): Error {
   return Object.assign(new Error("the connection was closed"), { isClosed: true });

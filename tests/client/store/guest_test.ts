@@ -1,9 +1,12 @@
 /** The client shares a process with an application, so it must keep its memory and its loops to itself. */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { type Client, Kv, RpcCalls, tlsPlatform } from "../../../src/client/mod.ts";
-import { getTimeSlice, TIME_SLICE_MS } from "../../../src/client/store/time_slice.ts";
+import { type Client, connect, Kv, RpcCalls } from "../../../src/client/mod.ts";
+import { TIME_SLICE_MS } from "../../../src/client/store/time_slice.ts";
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import { VirtualHost, type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
+import { InProcessCluster } from "../../support/in_process_cluster.ts";
+import { slowTest } from "../../support/slow.ts";
+import { WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
 const COUNT = 12;
 const BYTES = new Uint8Array([1, 2, 3]);
@@ -158,15 +161,24 @@ virtualTest("a watch that is left during a pause loses no event", async (client,
   assertEquals((await watcher[Symbol.asyncIterator]().next()).value?.keyText, "b");
 });
 
-Deno.test("a pause lets real timers run, and does not wait for fake ones", async () => {
-  let hasRun = false;
-  setTimeout(() => hasRun = true, 0);
-  using cleanup = new DisposableStack();
-  cleanup.adopt(setTimeout, (original) => globalThis.setTimeout = original);
-  Object.assign(globalThis, { setTimeout: () => 0 });
-  const platform = tlsPlatform({ ca: "" }); // wraps the runtime's platform
-  for (let pauses = 0; pauses < 10_000 && !hasRun; pauses++) await getTimeSlice(platform).pause();
-  assert(hasRun);
+slowTest("a busy loop lets its client and an embedded node exchange requests", async () => {
+  await using cluster = new InProcessCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS });
+  const rows = client.atomic();
+  for (let row = 0; row < 40; row++) rows.set(`rows/${row}`, "");
+  await rows.commit();
+  let responseCount = 0;
+  let pending: Promise<unknown> | undefined;
+  for await (const _ of client.list({ prefix: "rows/" })) {
+    pending ??= client.get("rows/0").then(() => (responseCount++, pending = undefined));
+    // Each iteration uses up the time slice, so the loop pauses as often on a slow host as on a fast one.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, TIME_SLICE_MS + 1);
+    if (responseCount === 5) break;
+  }
+  const countInLoop = responseCount;
+  await pending;
+  assertEquals(countInLoop, 5);
 });
 
 virtualTest("copies of a client that has only read do not share a client id", async (_, _host, store) => {
