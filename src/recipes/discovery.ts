@@ -40,7 +40,8 @@ export function register(client: Client, registration: Registration): Promise<vo
 
 /**
  * Yields the values of all keys under `prefix` once they have loaded, and again after each change. During an
- * outage it yields nothing. It ends when `signal` is aborted or the client is closed.
+ * outage it yields nothing. It ends when `signal` is aborted or the client is closed. If hundreds of leases
+ * expire together, an expired key can stay listed briefly; see `docs/concepts/guarantees.md`.
  */
 export async function* discover(
   client: Client,

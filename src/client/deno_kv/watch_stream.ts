@@ -3,13 +3,12 @@
  *
  * @module
  */
-import { compareBytes } from "../../../packraft/mod.ts";
 import { CompactedError } from "../../calls/mod.ts";
 import { interruptible } from "../interruptible.ts";
 import type { RpcCalls } from "../store/rpc_calls.ts";
 import { pause } from "../store/pause.ts";
-import { isRetryable, ResumableWatch, type WatchOptions, type WatchPart } from "../store/watch.ts";
-import { type KvFields, singleKeyRange, toKvEntryMaybe } from "./entries.ts";
+import { isRetryable, ResumableWatch, type WatchOptions } from "../store/watch.ts";
+import { singleKeyRange, toKvEntryMaybe } from "./entries.ts";
 import type { KvEntryMaybe, KvKey } from "./types.ts";
 import { combineSignals, onAbort } from "../abort_listeners.ts";
 import { nameError } from "../operation_names.ts";
@@ -21,12 +20,6 @@ interface WatchedKeys {
   /** Whether to report a change even if a later one has undone it. */
   readonly isRaw: boolean;
   readonly onStatus: WatchOptions["onStatus"];
-}
-
-/** The entries of the watched keys at one version. */
-interface State {
-  readonly version: number;
-  readonly entries: readonly (KvFields | undefined)[];
 }
 
 const RETRY_PAUSE_MS = 200;
@@ -71,8 +64,8 @@ export function watchEntries(
  * Yields the entries of all watched keys, initially and after changes. Retries transient errors until the
  * signal is aborted.
  *
- * While the reader keeps up, each event is applied to the last state, which saves a round trip. Once events
- * pile up, the keys are read again, so that the reader skips to the latest state.
+ * Each state comes from a read. Applying the events would show states that never existed, because the event
+ * of an expiry can follow that of a later write.
  */
 async function* watchStates(
   calls: RpcCalls,
@@ -81,36 +74,33 @@ async function* watchStates(
   reporter: RetryReporter,
 ): AsyncGenerator<readonly KvEntryMaybe<unknown>[], void> {
   const ranges = keys.map(singleKeyRange);
-  const storedKeys = ranges.map(({ from }) => from);
-  const readState = async (): Promise<State> => {
-    const read = await calls.read({ database, ranges }, { signal });
-    return { version: read.version, entries: read.ranges.map(({ entries }) => entries[0]) };
-  };
   let emittedVersions: string | undefined;
   while (keys.length > 0 && !signal.aborted) {
     let events: ReturnType<ResumableWatch["iterate"]> | undefined;
     try {
-      let state = await readState();
+      let state = await calls.read({ database, ranges }, { signal });
       // The read succeeded, so report now that the outage is over. The watch below would report it too, but
       // it does not connect until the application asks for the next item.
       if (reporter.isFailing) reporter.succeeded();
-      const watch = { database, keys: storedKeys, ranges: [], afterVersion: state.version };
-      const source = new ResumableWatch(calls, watch, signal, reporter);
-      events = source.iterate();
+      const watch = {
+        database,
+        keys: ranges.map(({ from }) => from),
+        ranges: [],
+        afterVersion: state.version,
+      };
+      events = new ResumableWatch(calls, watch, signal, reporter).iterate();
       for (;;) {
-        const { entries } = state;
+        const entries = state.ranges.map(({ entries }) => entries[0]);
         const versions = entries.map((entry) => entry?.version).join();
         if (versions !== emittedVersions || isRaw) {
           yield keys.map((key, i) => toKvEntryMaybe(key, entries[i]));
         }
         emittedVersions = versions;
-        // If the reader blocks the thread, its backlog is in the socket until the event loop runs.
-        if (calls.timeSlice.isOver) await calls.timeSlice.pause();
         // Skip events that the last read already reflects.
         let next = await events.next();
         while (next.done !== true && next.value.version <= state.version) next = await events.next();
         if (next.done === true) break;
-        state = source.hasBacklog ? await readState() : applyChanges(storedKeys, state, next.value);
+        state = await calls.read({ database, ranges }, { signal });
       }
     } catch (error) {
       if (signal.aborted) return;
@@ -122,14 +112,4 @@ async function* watchStates(
       await events?.return();
     }
   }
-}
-
-/** Returns the state of `keys` after the changes of one version. */
-function applyChanges(keys: readonly Uint8Array[], state: State, { version, changes }: WatchPart): State {
-  const entries = keys.map((key, i) => {
-    const change = changes.findLast((change) => compareBytes(change.key, key) === 0);
-    if (change === undefined) return state.entries[i];
-    return change.kind === "set" ? { ...change, version } : undefined;
-  });
-  return { version, entries };
 }

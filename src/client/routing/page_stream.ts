@@ -19,8 +19,6 @@ const budgets = new WeakMap<Caller, ReadAheadBudget>();
 
 /** An async iterator over the pages of a streamed response. Only one `next()` may be pending at a time. */
 export interface ResponseStream<Item> extends AsyncIterable<Item, void> {
-  /** Whether a page has arrived that `next()` has not returned yet, if the stream reads ahead. */
-  readonly hasBuffered?: boolean;
   next(): Promise<IteratorResult<Item, void>>;
   return(): Promise<IteratorResult<Item, void>>;
 }
@@ -57,10 +55,6 @@ export class PageStream<Item> implements ResponseStream<Item> {
     this.#decode = decode;
     const maxPages = request.type === "SubscribeRequest" ? MAX_BUFFERED_RESPONSES : Infinity;
     this.#queue = new PageQueue(maxPages, options?.maxBufferedBytes);
-  }
-
-  get hasBuffered(): boolean {
-    return this.#queue.hasPages;
   }
 
   [Symbol.asyncIterator](): this {

@@ -96,7 +96,7 @@ export type WatchSource = Pick<RpcCalls, "platform" | "serverCount" | "version" 
 };
 
 /** All changes of one version, or the contents as of that version. */
-export interface WatchPart {
+interface WatchPart {
   readonly version: number;
   readonly changes: readonly WatchChange[];
   readonly initial: boolean;
@@ -133,8 +133,6 @@ export class ResumableWatch {
   readonly signal: AbortSignal | undefined;
   /** Called whenever a node accepts the subscription. */
   onConnected: (() => void) | undefined;
-  /** Whether later changes had already arrived when `iterate` last yielded. */
-  hasBacklog = false;
   #connected = false;
   /** The consumer has processed everything up to this version. */
   #version: number;
@@ -223,12 +221,8 @@ export class ResumableWatch {
         // Release the held writes in a microtask, so that the subscribe request below is issued before them.
         queueMicrotask(onStarted);
         try {
-          const responses = this.#subscribe(signal);
-          for await (const response of responses) {
-            for (const part of this.#receive(response, attempt)) {
-              this.hasBacklog = responses.hasBuffered || part.version !== response.events.at(-1)?.version;
-              yield part;
-            }
+          for await (const response of this.#subscribe(signal)) {
+            for (const part of this.#receive(response, attempt)) yield part;
             if (attempt.isCompacted) break;
             const { progressVersion } = response;
             if (attempt.isReached || progressVersion === 0 || progressVersion === this.#version) continue;
@@ -363,7 +357,7 @@ export class ResumableWatch {
   }
 
   /** Streams from one node for as long as it is responsive and up to date. */
-  #subscribe(signal: AbortSignal | undefined): ReturnType<WatchSource["subscribe"]> {
+  #subscribe(signal: AbortSignal | undefined): AsyncIterable<WatchResponse> {
     const serverIndex = this.#failedAttempts === 0
       ? undefined
       : (this.#failedAttempts - 1) % this.#calls.serverCount;

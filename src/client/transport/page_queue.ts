@@ -83,10 +83,6 @@ export class PageQueue {
     return this.#hasStarted;
   }
 
-  get hasPages(): boolean {
-    return this.#taken.length + this.#pages.length > 0;
-  }
-
   push(page: Page): void {
     if (!this.#hasStarted) this.onFirstPage?.(page);
     this.#hasStarted = true;

@@ -100,7 +100,7 @@ export class StoreCluster implements AsyncDisposable {
         const events: Uint8Array[] = [];
         const wait = new Promise<void>((resolve) => changed = resolve);
         for (let event = subscription.next(); event !== undefined; event = subscription.next()) {
-          events.push(event);
+          if (event.length > 0) events.push(event); // an empty one only interrupts a long scan
         }
         done = subscription.done === true;
         yield { type: "SubscribeResponse", done, progressVersion: this.index, events };
