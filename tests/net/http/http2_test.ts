@@ -2,6 +2,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { concat } from "@std/bytes";
 import type { HttpRequest } from "../../../src/net/http/mod.ts";
+import type { Exchange } from "../../../src/net/http/exchange.ts";
 import { STREAM_WINDOW_BYTES } from "../../../src/net/http/http2.ts";
 import { FLAG, FRAME } from "../../../src/net/http/http2_frames.ts";
 import {
@@ -20,11 +21,12 @@ import { TOKEN, VirtualServer } from "../../support/api/virtual_server.ts";
 const OPEN = endlessRequest("/", TOKEN, 0);
 const data = (byteCount: number, flags = 0) => frame(FRAME.data, flags, 1, new Uint8Array(byteCount));
 
-const DENO = { ...TOKEN, "user-agent": "Deno/2" };
-
 /** Returns a function that sends frames as one read, and returns the reply. No request gets a response. */
-async function connectToSilentServer(): Promise<(...frames: Uint8Array[]) => Promise<string>> {
-  const client = await new VirtualServer(() => new Promise(() => {})).connect().send(PREFACE);
+async function connectToSilentServer(
+  onRequest?: (request: HttpRequest) => void,
+): Promise<(...frames: Uint8Array[]) => Promise<string>> {
+  const server = new VirtualServer((request) => new Promise(() => onRequest?.(request)));
+  const client = await server.connect().send(PREFACE);
   return async (...frames) => {
     client.takeFrames();
     return (await client.send(concat(frames))).text;
@@ -33,30 +35,47 @@ async function connectToSilentServer(): Promise<(...frames: Uint8Array[]) => Pro
 
 const windowText = (byteCount: number) => String.fromCharCode(...windowFrame(byteCount));
 
-Deno.test("input from Deno that gets no response is acknowledged at once", async () => {
+Deno.test("input that gets no response is acknowledged at once, twice per request", async () => {
   const exchange = await connectToSilentServer();
-  assertEquals(await exchange(endlessRequest("/", DENO, 0)), windowText(1));
-  assertEquals(await exchange(frame(FRAME.settings, FLAG.ack, 0, new Uint8Array())), windowText(1));
-  // The 2 bytes that were lent are paid back.
-  assertEquals(await exchange(data(10)), windowText(8));
-  assertEquals(await exchange(data(0, FLAG.endStream)), "");
-  assertEquals(await exchange(windowFrame(100), windowFrame(100, 0)), windowText(1));
+  assertEquals(await exchange(windowFrame(100)), "");
+  assertEquals(await exchange(OPEN), windowText(1));
+  // The byte that was lent is paid back.
+  assertEquals(await exchange(data(10)), windowText(9));
+  assertEquals(await exchange(data(10)), "");
+  // A request that needs no acknowledgement leaves its two for later.
+  assertEquals(await exchange(requestFrames(1, "/", TOKEN)), "");
+  assertEquals(await exchange(windowFrame(100), windowFrame(100, 0)), windowText(10));
   assertEquals(await exchange(resetFrame(0)), windowText(1));
-  assertEquals(await exchange(requestFrames(1, "/", DENO), resetFrame(1)), windowText(1));
+  assertEquals(await exchange(resetFrame(1)), "");
+  assertEquals(await exchange(requestFrames(2, "/", TOKEN), resetFrame(2)), windowText(1));
 });
 
 Deno.test("a read that completes a request is acknowledged by the response alone", async () => {
   const exchange = await connectToSilentServer();
-  assertEquals(await exchange(requestFrames(0, "/", DENO)), "");
-  const post = requestFrames(1, "/", DENO, new Uint8Array(5));
+  assertEquals(await exchange(requestFrames(0, "/", TOKEN)), "");
+  const post = requestFrames(1, "/", TOKEN, new Uint8Array(5));
   assertEquals(await exchange(resetFrame(0), post, windowFrame(100)), "");
 });
 
-Deno.test("other clients than Deno get no extra acknowledgements", async () => {
+Deno.test("input that spans several reads is acknowledged once", async () => {
   const exchange = await connectToSilentServer();
-  for (const input of [OPEN, data(5), windowFrame(100), resetFrame(0)]) {
-    assertEquals(await exchange(input), "");
-  }
+  await exchange(OPEN);
+  assertEquals(await exchange(data(16_000), data(15_000)), windowText(31_000 - 1));
+});
+
+Deno.test("a ping and the messages of a long-lived request get no extra acknowledgement", async () => {
+  const exchange = await connectToSilentServer((request) => request.keepOpen((request as Exchange).memory));
+  await exchange(OPEN);
+  assertEquals((await exchange(PING_FRAME)).length, PING_FRAME.length);
+  assertEquals(await exchange(data(5)), "");
+});
+
+Deno.test("a window update that lets a response continue is acknowledged by its data alone", async () => {
+  const server = new VirtualServer(() => ({ status: 200, body: new Uint8Array(70_000) }));
+  const client = await server.connect().send(PREFACE, requestFrames(0, "/", TOKEN));
+  client.takeFrames();
+  await client.send(concat([windowFrame(100), windowFrame(100, 0)]));
+  assertEquals(client.takeFrames({ all: true }).length, 1);
 });
 
 function createStreamingEcho(): VirtualServer {
