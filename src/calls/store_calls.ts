@@ -66,6 +66,11 @@ export interface StreamedReadOptions extends ReadOptions {
   readonly maxBufferedBytes?: number | undefined;
   /** Gets a function to call for each consumed item, or the node gives up once reading has stopped. */
   readonly onOpen?: ((reportProgress: () => void) => void) | undefined;
+  /**
+   * Whether the caller starts again if the response is interrupted, so that a silent node is left quickly.
+   * Otherwise each page may take `timeoutMs`, since no other node can continue the response.
+   */
+  readonly restartable?: boolean | undefined;
 }
 
 export interface SubmitOptions extends CallOptions {
@@ -233,7 +238,7 @@ export abstract class StoreCalls {
     range: Range,
     options?: StreamedReadOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
-    const { maxBufferedBytes: _, onOpen: __, ...plainOptions } = options ?? {};
+    const { maxBufferedBytes: _, onOpen: __, restartable: ___, ...plainOptions } = options ?? {};
     const small = await this.query("readIfSmall", { database, range }, { ...plainOptions, onAge: undefined });
     if (small.results.length === 0) return yield* this.readStream({ database, ranges: [range] }, options);
     const { results, appliedIndex, ageMs } = small;

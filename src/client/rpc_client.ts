@@ -238,7 +238,12 @@ export class RpcClient {
     query: Uint8Array | string,
     options?: QueryOptions & StreamedReadOptions,
   ): AsyncGenerator<QueryResult, void> {
-    validateOptions(options, { ...QUERY_OPTIONS, maxBufferedBytes: "any", onOpen: "any" });
+    validateOptions(options, {
+      ...QUERY_OPTIONS,
+      maxBufferedBytes: "any",
+      onOpen: "any",
+      restartable: "any",
+    });
     const request = createQueryRequest(
       query,
       options?.stale === true ? "stale" : this.readFrom,

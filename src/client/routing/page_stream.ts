@@ -6,7 +6,7 @@
  */
 import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import type { CallOptions, StreamedReadOptions } from "../../calls/mod.ts";
+import type { StreamedReadOptions } from "../../calls/mod.ts";
 import { type Page, PageQueue } from "../transport/page_queue.ts";
 import { ReadAheadBudget } from "../transport/read_ahead_budget.ts";
 import type { CallLimits } from "./call_limits.ts";
@@ -24,7 +24,7 @@ export interface ResponseStream<Item> extends AsyncIterable<Item, void> {
 }
 
 /** The options of a streamed request. `serverIndex` selects which of the configured servers to try first. */
-export type StreamOptions = CallOptions & Pick<StreamedReadOptions, "maxBufferedBytes" | "onOpen"> & {
+export type StreamOptions = Omit<StreamedReadOptions, "stale" | "onAge"> & {
   readonly serverIndex?: number;
 };
 
@@ -99,6 +99,7 @@ export class PageStream<Item> implements ResponseStream<Item> {
       // Cancel now: the consumer may never call `next()` again, and the node would keep sending.
       this.#queue.cancel?.();
     });
+    if (!this.#options?.restartable) this.#queue.maxSilenceMs = limits.timeoutMs;
     if (this.#queue.maxBytes < Infinity) this.#joinBudget();
     this.#caller.stream(this.#request, limits, this.#queue, this.#options?.serverIndex);
     return limits;

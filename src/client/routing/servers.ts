@@ -114,7 +114,7 @@ export class Servers {
     // timeout, because the other node may be just as slow.
     const hasAlternative = servers.length > 1 && !needsLeader(request);
     const maxWaitMs = hasAlternative ? attemptTimeoutMs * 2 ** timeoutCount : Infinity;
-    const limits = this.#limits(deadline, maxWaitMs);
+    const limits = this.#limits(deadline, maxWaitMs, pages?.maxSilenceMs);
     const onPage = pages && ((page: Page) => pages.push(page));
     // A streamed response gets a dedicated connection, to avoid head-of-line blocking and allow cancellation.
     // Subscriptions don't need one: their pages are small, and they can unsubscribe.
@@ -218,10 +218,10 @@ export class Servers {
     this.#last = undefined;
   }
 
-  #limits(deadline: Deadline, maxWaitMs: number): WaitLimits {
+  #limits(deadline: Deadline, maxWaitMs: number, maxPageSilenceMs?: number): WaitLimits {
     const sinceMs = this.cachedNowMs;
     const maxSilenceMs = Math.min(deadline.deadlineMs - sinceMs, this.#options.attemptTimeoutMs);
-    return { sinceMs, maxSilenceMs, maxWaitMs, deadline };
+    return { sinceMs, maxSilenceMs, maxWaitMs, deadline, maxPageSilenceMs };
   }
 
   #connectionTo(server: ServerAddress): Connection {

@@ -60,6 +60,8 @@ export class PageQueue {
   #end: { readonly error?: unknown } | undefined;
   #hasStarted = false;
   #wake: (() => void) | undefined;
+  /** How long a query waits for a silent node after its first page. Default: one attempt timeout. */
+  maxSilenceMs: number | undefined;
   /** Cancels the request that feeds this queue. Called when the consumer stops, or falls too far behind. */
   cancel: (() => void) | undefined;
   /** Called with the first page. */

@@ -55,8 +55,8 @@ const SUBSCRIPTION_PROBE_MS = 2_000;
  */
 const SUBSCRIPTION_TIMEOUT_MS = 12_000;
 /**
- * The longest that a paged read or a backup waits for its next page. It is long because a response cannot
- * move to another node once it has started, so giving up early on a slow link gains nothing.
+ * How long a paged read or a backup waits for its next page from a live node, unless `maxPageSilenceMs` is
+ * longer. A response cannot move to another node once it has started, so giving up early gains nothing.
  */
 const PAGE_TIMEOUT_MS = 60_000;
 
@@ -77,6 +77,8 @@ export interface WaitLimits {
   /** How long to wait for a node that is alive. */
   readonly maxWaitMs: number;
   readonly deadline: Deadline;
+  /** Replaces `maxSilenceMs` from the first page on. Only for a request with a connection of its own. */
+  readonly maxPageSilenceMs?: number | undefined;
 }
 
 /** Returns the limits of a request that waits for `timeoutMs`, whether or not the node is alive. */
@@ -92,7 +94,7 @@ export function fixedLimits(sinceMs: number, timeoutMs: number): WaitLimits {
 export type RequestKind =
   /** Waits within the limits that it was sent with. */
   | "call"
-  /** Waits a minute for each page, unless the node falls silent. */
+  /** Waits a minute for each page, unless the node is silent for longer than its limits allow. */
   | "pagedRead"
   /** Waits a minute for each page, even in silence. */
   | "backup"
@@ -216,10 +218,13 @@ export class Timeouts {
 
   /** Starts the wait for the request's next page. */
   onPage(request: TimedRequest, kind: Exclude<RequestKind, "call">): void {
-    const timeoutMs = kind === "subscription" ? SUBSCRIPTION_TIMEOUT_MS : PAGE_TIMEOUT_MS;
+    const maxSilenceMs = request.limits.maxPageSilenceMs ?? request.limits.maxSilenceMs;
+    const timeoutMs = kind === "subscription"
+      ? SUBSCRIPTION_TIMEOUT_MS
+      : Math.max(PAGE_TIMEOUT_MS, maxSilenceMs);
     const limits = fixedLimits(this.#lastContactMs, timeoutMs);
     request.kind = kind;
-    request.limits = kind === "pagedRead" ? { ...limits, maxSilenceMs: request.limits.maxSilenceMs } : limits;
+    request.limits = kind === "pagedRead" ? { ...limits, maxSilenceMs } : limits;
     request.expiresMs = limits.sinceMs + request.limits.maxSilenceMs;
   }
 

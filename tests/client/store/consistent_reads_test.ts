@@ -98,6 +98,63 @@ virtualTest("a loop that has yielded throws if the node fails in mid-transfer", 
   assertStringIncludes(error.message, "consistent: false");
 });
 
+/** Makes the next read fall silent for `durationMs` after its first result. Returns how many reads have come. */
+function stallOnce(
+  host: VirtualHost,
+  store: VirtualStore,
+  durationMs: number,
+  name: keyof typeof STORE_QUERIES = "read",
+): () => number {
+  let count = 0;
+  async function* respond(query: Uint8Array) {
+    const results = [...store.machine.query(query)].filter((result) => result !== PAUSE);
+    const page = { type: "QueryResponse", appliedIndex: 2, isAgeKnown: true, ageMs: 0 } as const;
+    yield { ...page, more: true, results: results.slice(0, 1) };
+    await new Promise<void>((resolve) => host.after(durationMs, resolve));
+    yield { ...page, more: false, results: results.slice(1) };
+  }
+  store.intercept = (request) => isQuery(request, name) && ++count === 1 ? respond(request.query) : undefined;
+  return () => count;
+}
+
+for (const timeoutMs of [5_000, 90_000]) {
+  virtualTest(
+    `a loop waits for a stalled node for its timeout of ${timeoutMs} ms`,
+    async (client, host, store) => {
+      await fill(client, MANY);
+      stallOnce(host, store, timeoutMs - 500);
+      assertEquals((await Array.fromAsync(client.list({}, { timeoutMs }))).length, MANY);
+      stallOnce(host, store, timeoutMs + 500);
+      const error = await assertRejects(() => Array.fromAsync(client.list({}, { timeoutMs })), TimeoutError);
+      assertStringIncludes(error.message, `within ${timeoutMs} ms`);
+    },
+  );
+}
+
+virtualTest("a read that can start again does not wait for a stalled node", async (client, host, store) => {
+  await fill(client, MANY);
+  const reads = {
+    toArray: () => client.list({}, { timeoutMs: 30_000 }).toArray(),
+    getRanges: () => client.getRanges([{ prefix: "k/0000" }, { prefix: "k/0001" }], { timeoutMs: 30_000 }),
+  };
+  for (const [name, read] of Object.entries(reads)) {
+    const countRequests = stallOnce(host, store, 2_500);
+    await read();
+    assertEquals(countRequests(), 2, name);
+  }
+});
+
+virtualTest("a listing of jobs does not wait for a stalled node", async (client, host, store) => {
+  const queue = client.queue("jobs");
+  await Promise.all(Array.from({ length: 300 }, (_, n) => queue.enqueue(n)));
+  let countRequests: (() => number) | undefined;
+  for await (const _ of queue.list("ready", { timeoutMs: 30_000 })) {
+    // The first page is an ordinary request, and the second is streamed.
+    countRequests ??= stallOnce(host, store, 2_500, "queueMessages");
+  }
+  assert(countRequests!() > 1);
+});
+
 /** Makes the store respond to every request with `count` pages. Returns how many bytes the client has read. */
 function servePages(host: VirtualHost, store: VirtualStore, count: number, pageBytes: number): () => number {
   const results = [new Uint8Array(pageBytes)];
