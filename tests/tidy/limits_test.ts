@@ -14,6 +14,7 @@ import {
   MAX_SORTED_VALUE_BYTES,
 } from "../../src/calls/history/errors.ts";
 import { MIN_CLAIM_TTL_MS } from "../../src/calls/queue_calls.ts";
+import { MAX_CONCURRENCY } from "../../src/client/store/queue.ts";
 import { MAX_TIMEOUT_MS } from "../../src/client/options.ts";
 import { DEFAULT_CLUSTER_TOML, MAX_NODES, parseClusterConfig } from "../../src/config/mod.ts";
 import { MAX_V8_DEPTH } from "../../src/encodings/mod.ts";
@@ -70,7 +71,7 @@ const LIMITS: Record<string, Record<string, readonly (number | undefined)[]>> = 
     "`keysIfUndelivered`": [wire.MAX_UNDELIVERED_KEYS],
     "`after.keys`": [wire.MAX_AFTER_KEYS, wire.MAX_AFTER_KEY_BYTES, wire.MAX_TRANSACTION_AFTER_KEYS],
     "Deduplicated": [wire.MAX_DEDUPLICATED_ENQUEUES],
-    "Concurrent handlers": [wire.MAX_CLAIMS],
+    "Concurrent handlers": [MAX_CONCURRENCY],
     "Lapsed claims": [wire.MAX_LAPSES],
     "Error": [wire.MAX_QUEUE_ERROR_BYTES, MAX_SUMMARY_BYTES],
   },

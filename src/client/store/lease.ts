@@ -16,6 +16,7 @@ import {
 import { MAX_TIMEOUT_MS } from "../options.ts";
 import type { BackgroundCall } from "../operation_names.ts";
 import { REVOKE_WAIT_MS, type RpcCalls } from "./rpc_calls.ts";
+import { SAFE_TTL_FRACTION } from "../transport/platform.ts";
 import { pause, waitAtMost } from "./pause.ts";
 
 /** Options for `client.lease()`. */
@@ -30,10 +31,6 @@ export interface LeaseOptions extends CallOptions {
 const DEFAULT_TTL_MS = 10_000;
 const MIN_TTL_MS = 100;
 const RENEWALS_PER_TTL = 3;
-/**
- * The client considers a lease lost after this fraction of its TTL, to allow for clock drift and late timers.
- */
-export const SAFE_TTL_FRACTION = 0.85;
 /**
  * How long `abandon()` waits for the lease to be revoked. It is shorter than `REVOKE_WAIT_MS`, because the
  * caller has already been cancelled or has timed out.

@@ -124,29 +124,3 @@ export function checkOwner(database: string, key: Uint8Array, outcome: OutcomeFi
     "keyTaken",
   );
 }
-
-/** An outcome that no retry of the job that has read it can repair, so that job fails for good. */
-export class UnusableOutcomeError extends RejectedError {}
-
-/**
- * Throws an {@linkcode UnusableOutcomeError} unless an outcome can be that of a child of the job `parentId`, and
- * has its result. A child is enqueued before its parent, ids ascend, and hand-overs keep `firstId`. So a higher
- * id shows that a later job has taken the key. An outcome without a `queue` recorded no hand-overs, and passes.
- */
-export function checkChild(database: string, key: Uint8Array, outcome: OutcomeValue, parentId: string): void {
-  const { id, firstId = id } = outcome;
-  if (outcome.queue !== undefined && firstId > parentId) {
-    throw new UnusableOutcomeError(
-      `job ${firstId} has taken the key ${quoteKey(database, key)} since job ${parentId} was enqueued; ` +
-        "give each run keys of its own, or use client.getOutcomes() if a later job may take the key",
-      "keyTaken",
-    );
-  }
-  if (outcome.state !== "completed" || outcome.resultError === undefined) return;
-  throw new UnusableOutcomeError(
-    `job ${id} has completed, but its result for the key ${
-      quoteKey(database, key)
-    } is lost: ${outcome.resultError}`,
-    "resultLost",
-  );
-}

@@ -91,6 +91,22 @@ export interface ClientPlatform {
   readonly encrypted?: boolean;
 }
 
+/**
+ * The fraction of a TTL for which the client counts on a lease or a claim. The rest allows for clock drift and
+ * late timers.
+ */
+export const SAFE_TTL_FRACTION = 0.85;
+
+/** A moment by both of a platform's clocks. The monotonic one may stand still while its host is suspended. */
+export interface Instant {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}
+
+export function readClocks(platform: ClientPlatform): Instant {
+  return { monotonicMs: platform.now(), wallMs: platform.wallTimeMs?.() ?? 0 };
+}
+
 /** A platform with the same clock and randomness that connects differently. */
 export function withConnect(platform: ClientPlatform, connect: ClientPlatform["connect"]): ClientPlatform {
   return {
