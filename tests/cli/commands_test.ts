@@ -60,7 +60,8 @@ watch k --initial --limit 1; history show k; revert n --to 2 --yes; atomic; expo
 export DIR/keys; backup DIR/keys; delete k; delete --all; history compact 2; history disable; put k v --db d; db list; db drop d
 lock l true; elect l true; export --prefix k DIR/some; locks; lease list; lease revoke 1; machine submit x; machine query x; status; explain; ping; snapshot
 queue enqueue q 1; queue stats; queue list q; queue retry q --all; queue cancel q 000000000000002a0000; queue purge q
-queue get q 000000000000002a0000; queue pause q; queue resume q; queue configure q --concurrency 1; queue settings q
+queue get q 000000000000002a0000; queue find q id
+queue pause q; queue resume q; queue configure q --concurrency 1; queue settings q
 queue groups q; queue tenants q; queue update q 000000000000002a0000 1
 init --hosts a,b --dir DIR/c; config; permissions; token add t --role read; token rotate t; token rotate t; token list
 token rotate t --retire; token rotate t; token remove t; cert node 1; cert client c; cert show; cert init --next

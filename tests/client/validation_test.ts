@@ -17,6 +17,7 @@ const address = { host: "h", peerPort: 1, clientPort: 2 };
 const JOB_SET_METHODS = {
   stats: [],
   list: ["ready"],
+  find: ["id"],
   retryAll: [],
   purge: [],
   pause: [],

@@ -122,6 +122,10 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
     );
   }
   assertEquals(successText(await queue("purge mail --yes", "no")), "deleted 1 job\n");
+
+  const holder = successText(await queue("enqueue mail 1 --tenant a --dedup-id x --dedup-until started"));
+  assertEquals(await queue("find mail x --tenant a"), await queue(`get mail ${holder.trim()}`));
+  assertMatch(failureText(await queue("find mail x"), 1), /no job without a tenant that holds .* id x/);
 });
 
 testOnProcesses("drafty queue list --json prints every message unless it is limited", async () => {
@@ -518,7 +522,7 @@ testOnProcesses("the CLI says what a job waits for, and when suspects hold up th
   const show = async (...lines: string[]) => {
     for (const line of lines) {
       const { out, err } = await runWith({}, ...line.split(" "), ...serverOptions(cluster));
-      const shown = line === "explain" ? out.match(/^.*suspects.*$/gim)?.join("\n") ?? "" : out + err;
+      const shown = line === "explain" ? out.match(/^.*keep lapsing.*$/gim)?.join("\n") ?? "" : out + err;
       transcript += `${normalize(`$ drafty ${line}\n${shown}`.replaceAll(/ [\d.]+ m?s\b/g, " N"))}\n\n`;
     }
   };

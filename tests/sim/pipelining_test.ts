@@ -122,8 +122,8 @@ const OTHERS: Record<keyof Handles, string> = {
     "observe queue tryLock update waitForOutcome watch",
   admin: "backup leases locks queues",
   history: "changes status",
-  queue: "get groups list listen settings stats tenant tenants",
-  tenant: "groups list settings stats",
+  queue: "find get groups list listen settings stats tenant tenants",
+  tenant: "find groups list settings stats",
   kv: "close commitVersionstamp get getMany list listenQueue watch",
 };
 

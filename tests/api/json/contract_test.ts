@@ -194,7 +194,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
   assertEquals(await post(200, "messages", job, "job"), { id, is_duplicate: false });
   await post(422, "messages", { json: 2 }, "job");
   for (const action of ["release", "postpone", "fail", "acknowledge"]) {
-    const { receipt, ...message } =
+    const { receipt, enqueued_at: _, ...message } =
       (await call(200, "POST /v1/queues/612f62/claim?db=d&key_encoding=hex", { json: { ttl_ms: 60_000 } }))
         .message;
     assertEquals(message, {
@@ -243,6 +243,9 @@ slowTest("the server and its OpenAPI document agree", async () => {
   const controlled = { json: 1, group: "g", priority: 2, deduplication: { id: "x", until: "started" } };
   const original = await post(200, "messages", controlled);
   assertEquals(await post(200, "messages", controlled), { id: original.id, is_duplicate: true });
+  const find = "GET /v1/queues/612f62/find?db=d&key_encoding=hex&deduplication_id=x";
+  assertEquals((await call(200, `${find}&full_preview`)).id, original.id);
+  await call(404, `${find}&tenant=other`);
   const settings = {
     concurrency: 3,
     group_concurrency: 2,

@@ -195,7 +195,9 @@ testOnLoopback("a JSON worker puts a job of the largest size off, and its status
   assertMatch((await post("postpone", { receipt })).error, /^delay_ms must be a number/);
   await post("postpone", { receipt, delay_ms: 7_200_000 });
   assertEquals((await post("acknowledge", { receipt })).code, "claimLost");
-  const { time, checksum: _, ...status } = await cluster.json(`GET /v1/queues/hooks/messages/${id}`);
+  const { time, enqueued_at, checksum: _, ...status } = await cluster.json(
+    `GET /v1/queues/hooks/messages/${id}`,
+  );
   assertEquals(status, {
     outcome_key: null,
     lapses: 0,
@@ -209,11 +211,39 @@ testOnLoopback("a JSON worker puts a job of the largest size off, and its status
     error: null,
     json,
   });
-  assertEquals(Math.round((Date.parse(time) - Date.now()) / 3_600_000), 2);
+  assertEquals(Math.round((Date.parse(time) - Date.parse(enqueued_at)) / 3_600_000), 2);
   const metrics = await (await cluster.send("GET /metrics")).text();
   const read = (name: string) => Number(new RegExp(`^drafty_${name}\\S* (.*)`, "m").exec(metrics)?.[1]);
   assertEquals(Math.floor(read("queue_used_bytes") / 1_000), 262);
   assertEquals((read("queue_limit_bytes") / read("quota_bytes")).toFixed(2), "0.58");
+});
+
+testOnLoopback("a running job is found by its deduplication id, with its times", async () => {
+  await using cluster = await ApiCluster.start();
+  const post = (action: string, json: object) => cluster.json(`POST /v1/queues/q/${action}`, { json });
+  const get = (path: string) => cluster.json(`GET /v1/queues/q/${path}`);
+  const deduplication = { id: "a/b", until: "finished" };
+  const { id } = await post("messages", { json: 1, tenant: "t", deduplication });
+  assertEquals((await get("stats")).claim_age_ms, null);
+  const { enqueued_at } = (await post("claim", {})).message;
+  const found = await get("find?deduplication_id=a%2Fb&tenant=t");
+  assertEquals(found, await get(`messages/${id}`));
+  assertEquals([found.state, found.enqueued_at], ["claimed", enqueued_at]);
+  assert(Date.parse(enqueued_at) <= Date.parse(found.time));
+  assertEquals(typeof (await get("stats")).claim_age_ms, "number");
+  assertEquals(
+    (await get("find?deduplication_id=a%2Fb")).error,
+    'no job without a tenant holds the deduplication id "a/b"',
+  );
+});
+
+testOnLoopback("a retry with a state leaves a job in another state alone", async () => {
+  await using cluster = await ApiCluster.start();
+  const post = (action: string, json: object) => cluster.json(`POST /v1/queues/q/${action}`, { json });
+  const { id } = await post("messages", { json: 1 });
+  await post("fail", { receipt: (await post("claim", {})).message.receipt, retry: false });
+  assertEquals((await post("retry", { id, state: "delayed" })).error, `the queue has no delayed job ${id}`);
+  assertEquals(await post("retry", { id, state: "failed" }), { id });
 });
 
 testOnLoopback("a cursor leaves out the messages that were added after the first page", async () => {
