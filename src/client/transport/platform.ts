@@ -92,8 +92,8 @@ export interface ClientPlatform {
 }
 
 /**
- * The fraction of a TTL for which the client counts on a lease or a claim. The rest allows for clock drift and
- * late timers.
+ * The fraction of a TTL for which the client counts on a lease or a claim. The rest allows for clock drift
+ * and late timers.
  */
 export const SAFE_TTL_FRACTION = 0.85;
 

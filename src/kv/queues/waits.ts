@@ -87,7 +87,9 @@ export function hasOrphanedWaiters(state: State): boolean {
   return counts !== undefined && counts.waiter > counts.after && state.featureLevel >= LEVEL.orphanedWaiters;
 }
 
-/** Deletes the "waiter" keys that have no job. It visits the databases from the key `from` until none is left. */
+/**
+ * Deletes the "waiter" keys that have no job. It visits the databases from the key `from` until none is left.
+ */
 export function* deleteOrphanedWaiters(state: State, from = EMPTY): Sliced {
   const queues = state.databases.get(QUEUE_DATABASE);
   if (queues === undefined) return;

@@ -31,9 +31,10 @@ export function createChildReader({ calls, keys: { database } }: QueueCalls<RpcC
 }
 
 /**
- * Throws an {@linkcode UnusableOutcomeError} unless an outcome can be that of a child of the job `parentId`, and
- * has its result. A child is enqueued before its parent, ids ascend, and hand-overs keep `firstId`. So a higher
- * id shows that a later job has taken the key. An outcome without a `queue` recorded no hand-overs, and passes.
+ * Throws an {@linkcode UnusableOutcomeError} unless an outcome can be that of a child of the job `parentId`,
+ * and has its result. A child is enqueued before its parent, ids ascend, and hand-overs keep `firstId`. So a
+ * higher id shows that a later job has taken the key. An outcome without a `queue` recorded no hand-overs,
+ * and passes.
  */
 function checkChild(database: string, key: Uint8Array, outcome: OutcomeValue, parentId: string): void {
   const { id, firstId = id } = outcome;
