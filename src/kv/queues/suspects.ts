@@ -1,7 +1,8 @@
 /**
  * When a suspect starts, and whether one is making a worker run a single job.
  *
- * A worker that accepts a suspect gets one before any ordinary job. The "precedence" key makes two exceptions:
+ * A worker that accepts a suspect gets one before any ordinary job. The "precedence" key makes two
+ * exceptions:
  *
  * - Once a suspect has started, the key is empty, and an ordinary job goes next. So with a concurrency of 1,
  *   the two kinds alternate.
@@ -26,7 +27,9 @@ const MAX_NOTED_JOBS = 8;
 export type Precedence = "ordinary" | MessageId;
 
 export function readPrecedence({ entries, keys }: StoredQueue): Precedence | undefined {
-  const value = entries.summary.hasPrecedence ? entries.peek(keys.single("precedence"))?.value : undefined;
+  const value = entries.summary.precedenceCount > 0
+    ? entries.peek(keys.single("precedence"))?.value
+    : undefined;
   return value && (value.remaining > 0 ? MESSAGE_ID.read(value) : "ordinary");
 }
 

@@ -16,20 +16,14 @@ import {
   type Mutation,
   QUEUE_DATABASE,
 } from "../../../../packraft/mod.ts";
-import { encodeSubqueueName, formatMessageId, QueueKeys, type Sliced } from "../../../encodings/mod.ts";
+import { formatMessageId, QueueKeys, type Sliced } from "../../../encodings/mod.ts";
 import type { Database } from "../../engine/databases.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, encodeTenantFullResult } from "../../quota.ts";
 import { encodeKeyRejection } from "../../results.ts";
 import { findStoredQueue } from "../reads.ts";
 import { sumCounts } from "../records.ts";
 import { measureSpace, type State } from "../space.ts";
-import {
-  measureWaiterHeadroom,
-  MESSAGE_HEADROOM_BYTES,
-  METADATA_BYTES,
-  OUTCOME_HEADROOM_BYTES,
-} from "../usage.ts";
-import { isSubqueued } from "../subqueues.ts";
+import { JOB_HEADROOM_BYTES, measureJob } from "../job_space.ts";
 import type { Tenant } from "../tenants.ts";
 import { QueueTransitions, UNDELIVERED } from "../transitions.ts";
 import { findCompletions } from "../claims.ts";
@@ -140,12 +134,7 @@ function measureMessages(state: State, keys: QueueKeys, messages: readonly Enque
   const timesBytes = state.featureLevel < LEVEL.jobTimes ? 0 : MAX_JOB_TIMES_BYTES;
   let bytes = computeEntryBytes(keys.marker.length, false);
   for (const { mutation: { ttlMs, expiresAtMs }, sizeBytes, controls, after } of messages) {
-    bytes += measureMessage(keys, sizeBytes + timesBytes, ttlMs + expiresAtMs > 0, controls);
-    // `sizeBytes` includes the value of the "after" key.
-    if (after) {
-      bytes += computeEntryBytes(keys.marker.length + METADATA_BYTES, false) +
-        measureWaiterHeadroom(keys, Math.max(...after.map(({ length }) => length)));
-    }
+    bytes += measureJob(keys, sizeBytes + timesBytes, ttlMs + expiresAtMs > 0, controls, after);
   }
   return bytes;
 }
@@ -160,33 +149,7 @@ function measureCompleted(state: State, atomic: Atomic, keys: QueueKeys): number
     const queue = findStoredQueue(state, keys)!;
     const location = queue.find(id)!;
     const { length } = queue.entries.get(keys.message(location))!;
-    bytes += measureMessage(keys, length, true, queue.readControls(location));
-  }
-  return bytes;
-}
-
-/** An upper bound for the quota usage of a message. It assumes that the message starts a new subqueue. */
-function measureMessage(
-  keys: QueueKeys,
-  valueBytes: number,
-  hasExpiry: boolean,
-  controls: MessageControls | undefined,
-): number {
-  const keyBytes = keys.marker.length + METADATA_BYTES;
-  const smallEntryBytes = computeEntryBytes(keyBytes, false);
-  // The message, and its index entry.
-  let bytes = computeEntryBytes(keyBytes + valueBytes, hasExpiry) + smallEntryBytes;
-  if (controls === undefined) return bytes;
-  if (controls.outcome) bytes += OUTCOME_HEADROOM_BYTES;
-  // In a key, each zero byte of the id takes two.
-  if (controls.deduplicationId.length > 0) bytes += smallEntryBytes + 2 * controls.deduplicationId.length;
-  // The "member", "subqueue", "turn" and "subqueues" keys. The first two contain the name.
-  if (isSubqueued(controls)) bytes += 4 * smallEntryBytes + 2 * encodeSubqueueName(controls).length;
-  // The message's place in the tenant, and the "tenant", "turns", "starts" and "tenants" keys. Its name is in
-  // all but the last, and in the five above.
-  if (controls.tenant.length > 0) {
-    const nameBytes = keys.forTenant(controls.tenant).prefix.length - keys.marker.length;
-    bytes += 4 * smallEntryBytes + computeEntryBytes(keyBytes, true) + 9 * nameBytes;
+    bytes += measureJob(keys, length, true, queue.readControls(location));
   }
   return bytes;
 }
@@ -240,7 +203,7 @@ export function checkQueueSpace(state: State, { queues }: EnqueuePlan): Uint8Arr
   if (queues.length === 0) return undefined;
   const space = measureSpace(state);
   let totalBytes = 0;
-  for (const { bytes, added } of queues) totalBytes += bytes + added.length * MESSAGE_HEADROOM_BYTES;
+  for (const { bytes, added } of queues) totalBytes += bytes + added.length * JOB_HEADROOM_BYTES;
   for (const { keys, bytes } of queues) {
     const rejection = bytes > 0 ? space.checkGrowth(keys, bytes, totalBytes - bytes) : undefined;
     if (rejection !== undefined) return rejection;

@@ -20,7 +20,7 @@ import {
   type QueueMessage,
   type Replacement,
 } from "../../../../packraft/mod.ts";
-import { isSubqueued } from "../subqueues.ts";
+import { isSubqueued } from "../records.ts";
 
 /** A decoded `enqueue` mutation. */
 export interface Enqueue {
