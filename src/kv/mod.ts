@@ -36,6 +36,7 @@ export type { HistoryCursor, HistoryWatch } from "./history/watches.ts";
 export type { LoggedChange, WatchCursor, WatchEvent } from "./watch/cursor.ts";
 export type { WatchSubscription } from "./watch/subscription.ts";
 export { KeyValueMachine } from "./key_value_machine.ts";
+export { enableQueueAssertions } from "./queues/invariants.ts";
 export type { NamedQueueReport } from "./queues/monitoring.ts";
 export { Store } from "./store.ts";
 export {

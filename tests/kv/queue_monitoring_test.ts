@@ -1,6 +1,6 @@
 /** Which queues the metrics cover, and what the status says about all of them. */
 import { assert, assertEquals, assertGreater, assertLess } from "@std/assert";
-import { checkQuotaResult, KeyValueMachine } from "../../src/kv/mod.ts";
+import { checkQuotaResult, enableQueueAssertions, KeyValueMachine } from "../../src/kv/mod.ts";
 import { bytes } from "../support/kv/commands.ts";
 import {
   atomic,
@@ -12,6 +12,8 @@ import {
   queueMessage,
 } from "../support/kv/store_commands.ts";
 import { slowTest } from "../support/slow.ts";
+
+enableQueueAssertions();
 
 const DAY_MS = 86_400_000;
 

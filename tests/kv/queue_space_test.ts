@@ -8,7 +8,12 @@ import {
   QUEUE_DATABASE,
 } from "../../packraft/mod.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../src/encodings/mod.ts";
-import { checkQuotaResult, DATABASE_OVERHEAD_BYTES, KeyValueMachine } from "../../src/kv/mod.ts";
+import {
+  checkQuotaResult,
+  DATABASE_OVERHEAD_BYTES,
+  enableQueueAssertions,
+  KeyValueMachine,
+} from "../../src/kv/mod.ts";
 import { bytes } from "../support/kv/commands.ts";
 import {
   atomic,
@@ -19,6 +24,8 @@ import {
   mutation,
   queueMessage,
 } from "../support/kv/store_commands.ts";
+
+enableQueueAssertions();
 
 const QUOTA_BYTES = 1024 * 1024;
 

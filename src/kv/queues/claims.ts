@@ -3,12 +3,11 @@
  *
  * @module
  */
-import { type Atomic, compareBytes, type JobClaim, QUEUE_DATABASE } from "../../../packraft/mod.ts";
+import { type Atomic, compareBytes, type JobClaim } from "../../../packraft/mod.ts";
 import { isSameId, QueueKeys } from "../../encodings/mod.ts";
-import type { Database } from "../engine/databases.ts";
 import { acceptsLapsedClaim } from "./lapses.ts";
 import { findStoredQueue } from "./reads.ts";
-import type { State } from "./space.ts";
+import { openQueues, type State } from "./space.ts";
 import { QueueTransitions } from "./transitions.ts";
 
 /** Whether a delivery has lost the claim that a transaction needs. */
@@ -34,7 +33,7 @@ export function findCompletions({ claims = [] }: Atomic, keys: QueueKeys): JobCl
 export function completeMessages(state: State, { database, claims = [] }: Atomic): void {
   for (const claim of claims) {
     if (!claim.completes) continue;
-    const queues = state.databases.open(QUEUE_DATABASE) as Database;
+    const queues = openQueues(state);
     new QueueTransitions(state, queues.entries, QueueKeys.of(database, claim.queue)).complete(
       claim.id,
       claim,

@@ -62,7 +62,7 @@ function findMessage(state: State, { database, queue, id }: MessageQuery): Uint8
   const stored = findStoredQueue(state, new QueueKeys(database, queue));
   const location = stored?.find(id);
   if (!stored || !location) return [];
-  const { bytes } = stored.entries.store.peek(stored.keys.message(location))!;
+  const { bytes } = stored.peekEntry(location);
   const wait = explainWait(state, stored, location);
   return wait === undefined ? [bytes] : [bytes, encodeRecord(WAIT_REPORT, wait)];
 }
@@ -91,9 +91,8 @@ export function* listMessages(listing: MessageListing, getState: () => State): G
   const [isPurging, purgedVersion] = [purges?.hasAny, purges?.findVersion(state) ?? 0];
   const isListed = ({ bytes, version }: EntryView): boolean => {
     if (version <= purgedVersion) return false;
-    if (isPurging && !findStoredQueue(getState(), keys)?.has(keys.parseLocation(entryKey(bytes))!)) {
-      return false;
-    }
+    const location = isPurging ? keys.parseLocation(entryKey(bytes)) : undefined;
+    if (location && !findStoredQueue(getState(), keys)?.has(location)) return false;
     if (version <= upToVersion) return true;
     // The entry was written after `upToVersion`, but the message may have entered this state earlier, for
     // example if its claim was only renewed. A claimed message has the claim's version in its key. For other
@@ -155,10 +154,13 @@ function* mergeScans(
     let b = take(second);
     let a = b && take(first);
     while (b !== undefined) {
-      const isFirst = a !== undefined && isBefore(a, b);
-      yield isFirst ? a as EntryView : b;
-      if (isFirst) a = take(first);
-      else b = take(second);
+      if (a !== undefined && isBefore(a, b)) {
+        yield a;
+        a = take(first);
+      } else {
+        yield b;
+        b = take(second);
+      }
     }
     if (a !== undefined) yield a;
     yield* first;
@@ -193,7 +195,7 @@ export function* listScopeMessages(
       : undefined;
     if (current !== undefined && location !== undefined && toQueueState(location.section) === state) {
       listedCount++;
-      yield (current.entries.store.peek(keys.message(location)) as EntryView).bytes.slice();
+      yield current.peekEntry(location).bytes.slice();
     } else if (++skippedCount % MAX_SKIPPED === 0) yield PAUSE;
   }
 }

@@ -28,7 +28,7 @@ const STEPS_PER_JOB = 4;
  */
 export function releaseWaiters(state: State, database: string, jobCount = Infinity): void {
   const store = state.databases.get(QUEUE_DATABASE)?.entries;
-  if (!store?.queueUsage!.waitCounts.ended) return;
+  if (!store?.queueUsage?.waitCounts.ended) return;
   const index = new QueueEntries(store, QueueKeys.ofWaiterIndex(database), state);
   let steps = Math.min(STEPS_PER_COMMAND, jobCount * STEPS_PER_JOB);
   for (let ended; steps > 0 && (ended = index.peekFirst(index.keys.range("ended")));) {
@@ -64,7 +64,7 @@ export function examineWaiter(
   index.delete(index.keys.waiter(key, id));
   // Every key is checked, because a failed job may have been retried. Whether the jobs end in order or in
   // reverse, half of them will have ended with the middle one, so the waiter moves only a few times.
-  const pending = keys.keys().filter((at) => isPending(state, database, keys[at]!)).toArray();
+  const pending = keys.flatMap((each, at) => isPending(state, database, each) ? [at] : []);
   const position = pending[pending.length >> 1];
   let copiedBytes = keys.reduce((sum, { length }) => sum + length, 0);
   if (position !== undefined) startWaiting(state, entries, id, { keys, position, timeoutMs });

@@ -22,7 +22,9 @@ import type { Database, Databases } from "../engine/databases.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import type { Histories } from "../history/histories.ts";
 import { DATABASE_OVERHEAD_BYTES, encodeQueueFullResult } from "../quota.ts";
-import { QueueUsage, type StatisticsKind } from "./usage.ts";
+import type { StatisticsKind } from "./usage/totals.ts";
+import { QueueUsage } from "./usage/usage.ts";
+import { defined } from "./invariants.ts";
 
 const RESERVE_FRACTION = 1 / 8;
 const QUEUE_FRACTION = 2 / 3;
@@ -50,6 +52,11 @@ export interface State {
   checkQuota(growthBytes: number): Uint8Array | undefined;
   /** Handles up to `limit` expired keys of a database. */
   removeExpired(database: Database, limit: number): Sliced<number>;
+}
+
+/** Returns the queue database, and creates it if there is none. */
+export function openQueues({ databases }: State): Database {
+  return defined(databases.open(QUEUE_DATABASE), "the limit on databases spares the built-in ones");
 }
 
 export function measureSpace({ databases, usedBytes, quotaBytes }: State): QueueSpace {

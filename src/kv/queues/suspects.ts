@@ -16,7 +16,7 @@
 import { ISOLATION_MS, isOnLastLapse, LEVEL, MESSAGE_ID, type MessageId } from "../../../packraft/mod.ts";
 import { type MessageLocation, toQueueState } from "../../encodings/mod.ts";
 import type { StoredQueue } from "./stored_queue.ts";
-import type { QueueSummary } from "./usage.ts";
+import type { QueueSummary } from "./usage/totals.ts";
 
 /** How long the "precedence" key lasts if no claim removes it: a day, which outlasts most jobs. */
 const PRECEDENCE_MS = 86_400_000;

@@ -21,6 +21,7 @@ import { PURGE_PROGRESS, type Scope } from "./purges.ts";
 import { REFRESH, sumCounts } from "./records.ts";
 import type { StoredQueue } from "./stored_queue.ts";
 import { parseGroup } from "./subqueues.ts";
+import { defined } from "./invariants.ts";
 
 /** How many messages, groups or tenants a step visits, which takes a few milliseconds. */
 export const STEP_SIZE = 250;
@@ -38,7 +39,8 @@ export function sweep(queue: StoredQueue, refreshSize = STEP_SIZE): void {
   let start = entries.get(keys.single("sweep"))?.slice() ?? EMPTY;
   for (let left = STEP_SIZE; left > 0 && queue.purges.hasAny;) {
     const all = keys.range("purge");
-    const key = (entries.peekFirst(continueRange(all, start, false)) ?? entries.peekFirst(all))!.key.slice();
+    const next = entries.peekFirst(continueRange(all, start, false)) ?? entries.peekFirst(all);
+    const key = defined(next, "`purgeCount` counts the purges' keys").key.slice();
     left -= 1 + deleteSome(queue, key, left);
     if (entries.featureLevel >= LEVEL.fairSweeps) start = nextKey(key);
   }
@@ -120,12 +122,13 @@ function refreshSome(queue: StoredQueue, limit: number): void {
 /** Visits up to `limit` messages in one state for the purge with this key. Returns how many it visited. */
 function deleteSome(queue: StoredQueue, key: Uint8Array, limit: number): number {
   const { entries, keys, purges } = queue;
-  const progress = { ...entries.read(key, PURGE_PROGRESS)! };
+  const progress = { ...defined(entries.read(key, PURGE_PROGRESS), "only a stored purge is swept") };
   const state = DELETION_ORDER.find((each) => progress[each] > 0) ?? "ready";
   const range = continueRange(findRange(keys, keys.parseNames(key), state), progress.start, false);
   const found = purges.counts[state] > 0 ? entries.first(range, limit).map(({ key }) => key.slice()) : [];
   for (const key of found) queue.deleteIfPurged(QueueKeys.parseId(key));
-  if (found.length === limit) progress.start = nextKey(found.at(-1)!);
+  const last = found[limit - 1];
+  if (last !== undefined) progress.start = nextKey(last);
   else Object.assign(progress, { [state]: 0, start: EMPTY });
   if (sumCounts(progress) > 0) entries.write(key, PURGE_PROGRESS, progress);
   else purges.remove(key);

@@ -27,6 +27,7 @@ import { QueueEntries } from "./entries.ts";
 import { isPending } from "./outcomes.ts";
 import { AFTER, type After } from "./records.ts";
 import type { State } from "./space.ts";
+import { defined } from "./invariants.ts";
 
 const EMPTY: Uint8Array = new Uint8Array();
 
@@ -52,9 +53,13 @@ export function deleteAgain(entries: QueueEntries, id: MessageId): void {
   if (entries.summary.againCount > 0) entries.delete(entries.keys.again(id));
 }
 
+function findAwaitedKey({ keys, position }: After): Uint8Array {
+  return defined(keys[position], "a job is indexed under one of the keys that it waits for");
+}
+
 /** Indexes a delayed message under the key at `after.position`. It must have no other "waiter" key. */
 export function startWaiting(state: State, entries: QueueEntries, id: MessageId, after: After): void {
-  const [index, key] = [openIndex(entries), after.keys[after.position]!];
+  const [index, key] = [openIndex(entries), findAwaitedKey(after)];
   entries.write(entries.keys.after(id), AFTER, after);
   index.put(index.keys.waiter(key, id), entries.keys.queue);
   notifyWaiters(state, entries, key);
@@ -66,13 +71,13 @@ export function stopWaiting(entries: QueueEntries, id: MessageId, isDeleted: boo
   if (after === undefined) return;
   const index = openIndex(entries);
   entries.delete(entries.keys.after(id));
-  index.delete(index.keys.waiter(after.keys[after.position]!, id));
+  index.delete(index.keys.waiter(findAwaitedKey(after), id));
   if (!isDeleted && after.timeoutMs > 0) entries.write(entries.keys.again(id), AFTER, after);
 }
 
 /** Writes an outcome key's "ended" key, if it has waiters and is not pending. See `releases.ts`. */
 export function notifyWaiters(state: State, entries: QueueEntries, key: Uint8Array): void {
-  if (entries.store.queueUsage!.waitCounts.waiter === 0 || key.length > MAX_AFTER_KEY_BYTES) return;
+  if (entries.usage.waitCounts.waiter === 0 || key.length > MAX_AFTER_KEY_BYTES) return;
   const index = openIndex(entries);
   if (!index.hasAny(index.keys.waiters(key)) || isPending(state, index.keys.database, key)) return;
   index.put(index.keys.ended(key), EMPTY, index.expireAfter(0));

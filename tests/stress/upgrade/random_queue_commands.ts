@@ -25,7 +25,7 @@ import {
   tuplePrefixRange,
 } from "../../../src/encodings/mod.ts";
 import type { KeyValueMachine } from "../../../src/kv/mod.ts";
-import { isSubqueued } from "../../../src/kv/queues/subqueues.ts";
+import { isSubqueued } from "../../../src/kv/queues/records.ts";
 import { bytes } from "../../support/kv/commands.ts";
 import {
   atomic,

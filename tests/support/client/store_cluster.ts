@@ -10,8 +10,10 @@ import {
 } from "../../../packraft/mod.ts";
 import { hashBytes, PAUSE } from "../../../src/state_machine/mod.ts";
 import { KeyValueRequests } from "../../../src/kv/key_value_requests.ts";
-import { checkQuotaResult, KeyValueMachine } from "../../../src/kv/mod.ts";
+import { checkQuotaResult, enableQueueAssertions, KeyValueMachine } from "../../../src/kv/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
+
+enableQueueAssertions();
 
 export class StoreCluster implements AsyncDisposable {
   readonly machine = new KeyValueMachine();

@@ -22,10 +22,12 @@ import {
   type SubmitResult,
 } from "../../../src/calls/mod.ts";
 import { decodeTupleKey, type QueueState } from "../../../src/encodings/mod.ts";
-import { checkQuotaResult, KeyValueMachine } from "../../../src/kv/mod.ts";
+import { checkQuotaResult, enableQueueAssertions, KeyValueMachine } from "../../../src/kv/mod.ts";
 import { PAUSE, type Principal } from "../../../src/state_machine/mod.ts";
 import { bytes } from "./commands.ts";
 import { decodeReadResults } from "./store_commands.ts";
+
+enableQueueAssertions();
 
 /** A job that a test has claimed. */
 export interface ClaimedJob {

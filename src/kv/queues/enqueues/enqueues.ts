@@ -14,16 +14,14 @@ import {
   MAX_QUEUE_DELAY_MS,
   type MessageControls,
   type Mutation,
-  QUEUE_DATABASE,
 } from "../../../../packraft/mod.ts";
 import { formatMessageId, QueueKeys, type Sliced } from "../../../encodings/mod.ts";
-import type { Database } from "../../engine/databases.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, encodeTenantFullResult } from "../../quota.ts";
 import { encodeKeyRejection } from "../../results.ts";
 import { findStoredQueue } from "../reads.ts";
 import { sumCounts } from "../records.ts";
-import { measureSpace, type State } from "../space.ts";
-import { JOB_HEADROOM_BYTES, measureJob } from "../job_space.ts";
+import { measureSpace, openQueues, type State } from "../space.ts";
+import { JOB_HEADROOM_BYTES, measureJob } from "../usage/job_space.ts";
 import type { Tenant } from "../tenants.ts";
 import { QueueTransitions, UNDELIVERED } from "../transitions.ts";
 import { findCompletions } from "../claims.ts";
@@ -37,6 +35,7 @@ import {
   writeOutcome,
 } from "../outcomes.ts";
 import { startWaiting } from "../waits.ts";
+import { assertInvariant, defined } from "../invariants.ts";
 
 export interface EnqueuePlan {
   /** The queues that the transaction writes to, in the order of their names. */
@@ -79,10 +78,11 @@ function planQueues(state: State, atomic: Atomic, mutations: readonly Mutation[]
   );
   for (const enqueue of enqueues.sort((a, b) => compareBytes(a.mutation.key, b.mutation.key))) {
     const queue = enqueue.mutation.key;
-    if (plans.length === 0 || compareBytes(plans.at(-1)!.keys.queue, queue) !== 0) {
-      plans.push(new QueuePlan(state, atomic, QueueKeys.of(atomic.database, queue)));
+    let last = plans.at(-1);
+    if (last === undefined || compareBytes(last.keys.queue, queue) !== 0) {
+      plans.push(last = new QueuePlan(state, atomic, QueueKeys.of(atomic.database, queue)));
     }
-    plans.at(-1)!.plan(enqueue);
+    last.plan(enqueue);
   }
   return plans;
 }
@@ -146,10 +146,9 @@ function measureMessages(state: State, keys: QueueKeys, messages: readonly Enque
 function measureCompleted(state: State, atomic: Atomic, keys: QueueKeys): number {
   let bytes = 0;
   for (const { id } of findCompletions(atomic, keys)) {
-    const queue = findStoredQueue(state, keys)!;
-    const location = queue.find(id)!;
-    const { length } = queue.entries.get(keys.message(location))!;
-    bytes += measureJob(keys, length, true, queue.readControls(location));
+    const queue = defined(findStoredQueue(state, keys), "a transaction whose claim is lost has no plan");
+    const location = queue.locate(id);
+    bytes += measureJob(keys, queue.peekValue(location).length, true, queue.readControls(location));
   }
   return bytes;
 }
@@ -167,13 +166,10 @@ export function checkTenantSizes(
   atomic: Atomic,
   { queues }: EnqueuePlan,
 ): Uint8Array | undefined {
-  for (const plan of queues) {
-    const { keys, added } = plan;
+  for (const { keys, added } of queues) {
     const ofTenants = added.filter(({ controls }) => controls?.tenant.length);
-    const entries = ofTenants.length > 0 ? state.databases.get(QUEUE_DATABASE)?.entries : undefined;
-    if (entries === undefined) continue;
-    // The writes use this instance too, so that they need not read the tenants again.
-    const { queue } = plan.opened = new QueueTransitions(state, entries, keys);
+    const queue = ofTenants.length > 0 ? findStoredQueue(state, keys) : undefined;
+    if (queue === undefined) continue;
     const addedCounts = new Map<Tenant, number>();
     const count = (controls: MessageControls | undefined, sign: 1 | -1) => {
       const tenant = controls?.tenant.length ? queue.tenants.open(controls.tenant) : undefined;
@@ -181,7 +177,7 @@ export function checkTenantSizes(
     };
     for (const { controls } of ofTenants) count(controls, 1);
     // A completed message frees capacity for its successor, or a full tenant could never finish a chain.
-    for (const { id } of findCompletions(atomic, keys)) count(queue.readControls(queue.find(id)!), -1);
+    for (const { id } of findCompletions(atomic, keys)) count(queue.readControls(queue.locate(id)), -1);
     for (const [tenant, length] of addedCounts) {
       if (length <= Math.max(0, tenant.freeJobs)) continue;
       const { counts, limits, scope } = tenant;
@@ -212,25 +208,26 @@ export function checkQueueSpace(state: State, { queues }: EnqueuePlan): Uint8Arr
 
 /** Executes a plan. Returns the work that remains, if it has put messages behind those that are due. */
 export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan): Sliced<number> | undefined {
-  if (plans.length === 0) return undefined;
+  const [first] = plans;
+  if (first === undefined) return undefined;
   let deferredCount = 0;
   const { databases, now, featureLevel } = state;
   const times = featureLevel < LEVEL.jobTimes
     ? undefined
     : { enqueuedAtMs: now.timeMs, startedAtMs: now.timeMs };
-  for (const { key, value } of outcomes) writeOutcome(state, plans[0]!.keys.database, key, value);
-  const queues = databases.open(QUEUE_DATABASE) as Database;
-  for (const { keys, writes, superseded, opened } of plans) {
-    // The transaction's other writes can have discarded the queue database, if that was empty.
-    const isOpen = opened?.queue.entries.store === queues.entries;
-    const queue = isOpen ? opened : new QueueTransitions(state, queues.entries, keys);
+  for (const { key, value } of outcomes) writeOutcome(state, first.keys.database, key, value);
+  const queues = openQueues(state);
+  for (const { keys, writes, superseded, added } of plans) {
+    const queue = new QueueTransitions(state, queues.entries, keys);
+    const { usage } = queue.queue.entries;
+    const oldBytes = usage.reservedBytes;
     for (const id of superseded) queue.supersede(id);
     for (const { id, mutation, message, body, controls, after, replacement, target } of writes) {
       const delayMs = findDelayMs(mutation, now.timeMs);
       if (target) queue.replace(target, message, replacement?.ids.length ? undefined : delayMs);
       else {
-        const isDebounced = replacement !== undefined && featureLevel >= LEVEL.debouncedRetries;
-        const stored = isDebounced ? { ...controls!, debounce: "waiting" as const } : controls;
+        const isDebounced = controls && replacement && featureLevel >= LEVEL.debouncedRetries;
+        const stored = isDebounced ? { ...controls, debounce: "waiting" as const } : controls;
         queue.schedule(
           id,
           { deliveries: UNDELIVERED, body, controls: stored, times },
@@ -243,6 +240,13 @@ export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan):
       }
     }
     queue.finish();
+    assertInvariant(
+      () =>
+        added.length < writes.length ||
+        usage.reservedBytes - oldBytes <=
+          measureMessages(state, keys, added) + added.length * JOB_HEADROOM_BYTES,
+      "new jobs take no more space than their enqueue was charged for",
+    );
     deferredCount += queue.deferredCount;
   }
   databases.updateTotals(queues);

@@ -21,6 +21,7 @@ import {
   type Replacement,
 } from "../../../../packraft/mod.ts";
 import { isSubqueued } from "../records.ts";
+import { defined } from "../invariants.ts";
 
 /** A decoded `enqueue` mutation. */
 export interface Enqueue {
@@ -117,7 +118,7 @@ export function countAfterKeys(mutations: readonly Mutation[]): number {
 }
 
 export function decodeEnqueue(mutation: Mutation, id: MessageId): Enqueue {
-  const message = decodeMessage(mutation)!;
+  const message = defined(decodeMessage(mutation), "only a valid command is applied");
   const { controls, after, replacement } = message;
   const reader = new ByteReader(mutation.value);
   if (controls !== undefined) QUEUE_MESSAGE.read(reader);

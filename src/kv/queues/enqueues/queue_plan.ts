@@ -24,7 +24,6 @@ import type { Enqueue } from "./forms.ts";
 import { findStoredQueue } from "../reads.ts";
 import type { State } from "../space.ts";
 import type { StoredQueue } from "../stored_queue.ts";
-import type { QueueTransitions } from "../transitions.ts";
 
 /** The message that an enqueue meets, which is in the queue or earlier in the transaction. */
 interface Original {
@@ -51,8 +50,6 @@ export class QueuePlan {
   bytes = 0;
   /** The transaction's result, if an enqueue would make a change that is not allowed. */
   rejection: Uint8Array | undefined;
-  /** The queue, if a check has opened it. */
-  opened: QueueTransitions | undefined;
   readonly #state: State;
   readonly #atomic: Atomic;
 
@@ -64,21 +61,22 @@ export class QueuePlan {
 
   plan(enqueue: Enqueue): void {
     const { controls, replacement } = enqueue;
-    if (replacement?.ids[0] !== undefined) this.#update(enqueue, replacement.ids[0], replacement.checksum);
+    if (replacement?.ids[0] !== undefined) this.#update(enqueue, replacement.ids[0], replacement);
     else if (!controls?.deduplicationId.length) this.#add(enqueue);
     else if (replacement === undefined) this.#deduplicate(enqueue, controls);
-    else this.#debounce(enqueue, controls);
+    else this.#debounce(enqueue, controls, replacement);
   }
 
   /**
    * Replaces a message's payload, unless it is gone or claimed, or lacked the checksum before the
    * transaction.
    */
-  #update(enqueue: Enqueue, id: MessageId, checksum: number | undefined): void {
+  #update(enqueue: Enqueue, id: MessageId, replacement: Replacement): void {
+    const { checksum } = replacement;
     const original = this.#findStored((queue) => queue.find(id));
     if (original === undefined || original.isClaimed) return;
     if (checksum === undefined || checksum === computePayloadChecksum(original.read())) {
-      this.#replace(enqueue, original);
+      this.#replace(enqueue, original, replacement);
     }
   }
 
@@ -94,9 +92,9 @@ export class QueuePlan {
   }
 
   /** Replaces the payload of the message that holds the id, or adds a successor if that one is claimed. */
-  #debounce(enqueue: Enqueue, controls: MessageControls): void {
+  #debounce(enqueue: Enqueue, controls: MessageControls, replacement: Replacement): void {
     const holder = this.#findHolder(controls);
-    if (holder !== undefined && !holder.isClaimed) return this.#replace(enqueue, holder);
+    if (holder !== undefined && !holder.isClaimed) return this.#replace(enqueue, holder, replacement);
     this.#add(enqueue);
     if (holder && this.#state.featureLevel >= LEVEL.debouncedRetries) this.superseded.push(holder.id);
   }
@@ -127,9 +125,9 @@ export class QueuePlan {
     }
   }
 
-  #replace(enqueue: Enqueue, original: Original): void {
+  #replace(enqueue: Enqueue, original: Original, replacement: Replacement): void {
     this.#duplicate(enqueue, original);
-    const { message, replacement } = enqueue;
+    const { message } = enqueue;
     // The new payload may be written to the original's dead-letter keys.
     const { value, keysIfUndelivered } = original.read();
     if (
@@ -137,7 +135,7 @@ export class QueuePlan {
     ) {
       this.rejection ??= encodeResult({ status: "rejected", rejection: "notBytes" });
     }
-    const denied = keysIfUndelivered.find((key) => !isWritable(key, replacement!));
+    const denied = keysIfUndelivered.find((key) => !isWritable(key, replacement));
     if (denied !== undefined) this.rejection ??= encodeKeyRejection("deadLetterKeys", denied);
     this.writes.push({ ...enqueue, target: original.id });
     this.bytes += Math.max(0, message.value.length - value.length);

@@ -1,22 +1,22 @@
 /**
- * What each kind of queue key (see `queue_keys.ts`) adds to the totals in `usage.ts`.
+ * What each kind of queue key (see `queue_keys.ts`) adds to the totals in `totals.ts`.
  *
  * The columns `space`, `headroom` and `counts` determine the replicated state, so changing a row requires a
  * feature level.
  *
  * @module
  */
-import { ByteReader, STORED_SETTINGS } from "../../../packraft/mod.ts";
-import { QueueKeys, type QueuePart } from "../../encodings/mod.ts";
-import { keyPrefixBytes } from "../engine/entry_records.ts";
+import { ByteReader, STORED_SETTINGS } from "../../../../packraft/mod.ts";
+import { QueueKeys, type QueuePart } from "../../../encodings/mod.ts";
+import { keyPrefixBytes } from "../../engine/entry_records.ts";
 import {
   measureJobHeadroom,
   measureKey,
   measureWaiterHeadroom,
   OUTCOME_HEADROOM_BYTES,
 } from "./job_space.ts";
-import { INDEX_FLAGS, measureLongestKey, STATE_COUNTS, SUBQUEUE_TOTALS, TENANT } from "./records.ts";
-import type { KeyCount, QueueSummary, QueueUsage, StatisticsKind } from "./usage.ts";
+import { INDEX_FLAGS, measureLongestKey, STATE_COUNTS, SUBQUEUE_TOTALS, TENANT } from "../records.ts";
+import type { KeyCount, QueueSummary, QueueTotals, StatisticsKind } from "./totals.ts";
 
 /** The size to which a queue's activity record grows in an hour, with up to 127 jobs a minute. */
 const ACTIVITY_BYTES = 128;
@@ -34,7 +34,7 @@ export interface CountedKey {
   readonly sign: 1 | -1;
   readonly keys: QueueKeys;
   readonly queue: QueueSummary;
-  readonly usage: QueueUsage;
+  readonly usage: QueueTotals;
 }
 
 export interface KeyKind {

@@ -8,10 +8,10 @@
  *
  * @module
  */
-import { ByteReader, DELIVERIES, type MessageControls } from "../../../packraft/mod.ts";
-import { encodeSubqueueName, type QueueKeys } from "../../encodings/mod.ts";
-import { computeEntryBytes, EXPIRY_OVERHEAD_BYTES } from "../quota.ts";
-import { isSubqueued } from "./records.ts";
+import { ByteReader, DELIVERIES, type MessageControls } from "../../../../packraft/mod.ts";
+import { encodeSubqueueName, type QueueKeys } from "../../../encodings/mod.ts";
+import { computeEntryBytes, EXPIRY_OVERHEAD_BYTES } from "../../quota.ts";
+import { isSubqueued } from "../records.ts";
 
 /** How much of an error is kept even if its queue is full. */
 export const SHORT_ERROR_BYTES = 40;
