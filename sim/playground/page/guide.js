@@ -4,6 +4,7 @@
  * @module
  */
 import { h } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import { button, card, findLeader, formatTime } from "./widgets.js";
 /** @import { LessonInfo, Recording, Source, Trace, Violation } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
@@ -33,6 +34,12 @@ export function Guide(view) {
   const isLesson = lesson?.section !== undefined;
   const hasIntervened = isLesson && player.link.has("do");
   const text = narrate(view, count, hasIntervened);
+  const caption = useRef(/** @type {HTMLElement | null} */ (null));
+  const stoppedCount = frame.nodes.filter(({ stopReason }) => stopReason).length;
+  // Playback pauses when a node stops itself, and the caption with the reason may be scrolled out of view.
+  useLayoutEffect(() => {
+    if (lesson && stoppedCount > 0 && !player.traced) reveal(caption.current);
+  }, [stoppedCount]);
   const { rule, section, source } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
   const showCode = h("button", { class: "quiet", popovertarget: "source" }, "Show the code");
   const previous = captions[count - 2];
@@ -51,7 +58,7 @@ export function Guide(view) {
         count === 0 ? "Setup" : `Step ${count} of ${captions.length}`
       } · ${lesson.section} of the Raft paper`
       : "Guide",
-    h("p", { class: "caption", "aria-live": "polite", tabIndex: -1 }, text),
+    h("p", { class: "caption", "aria-live": "polite", tabIndex: -1, ref: caption }, text),
     lesson && h(
       "div",
       { class: "row" },

@@ -25,7 +25,7 @@ export class Player {
   isPlaying = false;
   /** The playback speed, as simulated time per unit of real time. */
   speed = 0.05;
-  /** The parameters in the page's URL fragment, which determine the run. The playhead, `t`, is left out. */
+  /** The parameters in the page's URL fragment that determine the run: all but `t` and `cause`. */
   link = new URLSearchParams();
   /** How many links were opened, which lets the views reset their state. */
   openCount = 0;
@@ -58,9 +58,16 @@ export class Player {
     };
   }
 
-  /** The link that reproduces the run and the playhead. */
+  /** The link that reproduces the run, the playhead and the explanation of a cause. */
   get url() {
-    return new URL(`#${new URLSearchParams([...this.link, ["t", `${this.nowMs}`]])}`, location.href).href;
+    const link = new URLSearchParams([...this.link, ["t", `${this.nowMs}`]]);
+    if (this.traced) {
+      const { atMs, invariant, text } = this.traced.violation;
+      const position = this.recording?.violations
+        .findIndex((each) => each.invariant === invariant && each.text === text);
+      link.set("cause", `${Math.ceil(atMs)} ${position}`);
+    }
+    return new URL(`#${link}`, location.href).href;
   }
 
   /**
@@ -83,14 +90,19 @@ export class Player {
     this.traced = undefined;
     this.link = new URLSearchParams(fragment);
     const atMs = this.link.has("t") ? Number(this.link.get("t")) || 0 : undefined;
+    const [violationMs = 0, position = NaN] = this.link.get("cause")?.split(" ").map(Number) ?? [];
     this.link.delete("t");
+    this.link.delete("cause");
     // A lesson ends with its script. A simulator run is recorded whole, whatever the lookahead.
     const lookaheadMs = (this.link.get("lesson") ?? "sandbox") === "sandbox" ? LOOKAHEAD_MS : 0;
-    const recording = await this.#load((atMs ?? 0) + lookaheadMs);
+    const recording = await this.#load(Math.max(atMs ?? 0, violationMs || 0) + lookaheadMs);
     const isSandbox = recording.lesson?.name === "sandbox";
     this.openCount++;
     const failureMs = recording.lesson === undefined ? recording.violations[0]?.atMs : undefined;
     this.#moveTo(atMs ?? failureMs ?? recording.captions[0]?.atMs ?? 0);
+    if (this.isPlaying) return; // the user pressed Continue while the link was loading
+    const violation = recording.violations[position];
+    if (recording.lesson && violation) return this.seekCause(violation);
     if (isSandbox && atMs === undefined && !matchMedia("(prefers-reduced-motion)").matches) this.toggle();
   }
 
@@ -114,6 +126,7 @@ export class Player {
   toggle() {
     if (this.isPlaying) return this.seek(this.nowMs);
     this.isPlaying = true;
+    this.#onChange(); // during a replay, no tick redraws the page
     let beforeMs = performance.now();
     const tick = () => {
       if (!this.isPlaying) return;
@@ -138,14 +151,17 @@ export class Player {
     this.#updateAddress();
   }
 
-  /** Pauses at the wrong decision that caused a violation. @param {Violation} violation */
+  /**
+   * Pauses at the wrong decision that caused a violation, unless the user continues before it is found.
+   * @param {Violation} violation
+   */
   async seekCause(violation) {
     this.seek(this.nowMs);
     // This request would supersede a recording.
     while (this.#isLoading) await new Promise(requestAnimationFrame);
     /** @type {Trace} */
     const trace = await this.#request({ violation });
-    this.seek(trace.causeMs, trace);
+    if (!this.isPlaying) this.seek(trace.causeMs, trace);
   }
 
   /** The times at which the arrow keys stop: every step and every caption. */
@@ -165,7 +181,9 @@ export class Player {
     const findNext = () => this.#stops.find((atMs) => atMs > this.nowMs);
     if (findNext() === undefined && this.recording?.isFinal === false) {
       if (this.#isLoading) return; // a held key would request replays faster than the worker runs them
+      this.seek(this.nowMs);
       await this.#extend();
+      if (this.isPlaying) return; // the user pressed Continue during the replay
     }
     this.seek(findNext() ?? Infinity);
   }

@@ -17,6 +17,12 @@ const SHORT_PHONE = { width: 375, height: 553 };
 /** Node 3 commits x=2 alone, and node 5 then leads without it. */
 const LOST_WRITE = "lesson=sandbox&do=946+partition+1&do=947+put+1+x+1" +
   "&do=2189+bug+commits-on-one&do=2190+partition+3&do=2191+put+3+x+2";
+/** The first bug causes one violation at 1.590 s, and three at 1.620 s. The second does no harm. */
+const TWO_BUGS = "do=907+bug+commits-on-one&do=908+partition+1&do=909+put+1+x+a" +
+  "&do=940+bug+reads-without-quorum&do=1530+get+3+x";
+/** Node 1 stops itself shortly after 3.5 s. */
+const DIVERGED_LOG = "do=915+bug+no-consistency-check&do=916+partition+1&do=917+put+1+x+a" +
+  "&do=2248+partition+3&do=3115+heal";
 
 async function checkScreens(page: Page, name: string): Promise<void> {
   for (const [width, colorScheme] of [[375, "dark"], [1280, "light"]] as const) {
@@ -282,6 +288,18 @@ function playgroundTest(
   });
 }
 
+/** Holds back the next request, as if the worker took long over it. Returns the function that releases it. */
+async function holdReplay(page: Page): Promise<() => Promise<void>> {
+  await page.evaluate(`{
+    const { postMessage } = Worker.prototype;
+    Worker.prototype.postMessage = function (data) {
+      Worker.prototype.postMessage = postMessage;
+      globalThis.finish = () => postMessage.call(this, data);
+    };
+  }`);
+  return () => page.evaluate("finish()");
+}
+
 playgroundTest("each violation stops playback and leads to its own cause", async (page, open) => {
   await open(
     "lesson=sandbox&do=901+bug+commits-on-one&do=902+put+1+x+1&do=1454+bug+reads-without-quorum" +
@@ -342,9 +360,7 @@ playgroundTest("each violation stops playback and leads to its own cause", async
 });
 
 playgroundTest("a stop shows all its violations, and blames only what was traced", async (page, open) => {
-  const twoBugs = "do=907+bug+commits-on-one&do=908+partition+1&do=909+put+1+x+a" +
-    "&do=940+bug+reads-without-quorum&do=1530+get+3+x&t=1580";
-  await open(twoBugs);
+  await open(`${TWO_BUGS}&t=1580`);
   await button(page, "Continue").click();
   await see(page, ".clock", "1.590 s"); // the second bug acts in this step, and does no harm
   assertMatch(await page.locator(".alarm").innerText(), /^State Machine Safety is violated[^\n]*$/);
@@ -361,9 +377,7 @@ playgroundTest("a stop shows all its violations, and blames only what was traced
   await button(page, "Go back to the last wrong decision").first().click();
   await page.locator(".step .is-bug").waitFor();
 
-  await open(
-    "do=915+bug+no-consistency-check&do=916+partition+1&do=917+put+1+x+a&do=2248+partition+3&do=3115+heal&t=3500",
-  );
+  await open(`${DIVERGED_LOG}&t=3500`);
   await button(page, "Continue").click();
   await see(page, ".caption", /^Node 1 has stopped itself: .* diverged from the majority at entry 3 [^;]*$/);
   await button(page, "Play").waitFor();
@@ -372,6 +386,84 @@ playgroundTest("a stop shows all its violations, and blames only what was traced
   await open("do=1000+wipe+1&do=1000+wipe+2&do=1000+wipe+3&t=2000");
   await see(page, ".caption", "Node 1 has stopped itself: too few intact nodes");
 });
+
+playgroundTest("a link that is copied on a cause's page shows the same explanation", async (page, open) => {
+  await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+  const read = () => page.locator(".caption, .alarm, .clock").allInnerTexts();
+  const copyLink = async () => {
+    await button(page, "Copy link").click();
+    await see(page, "header", "Copied");
+    return new URL(await page.evaluate<string>("navigator.clipboard.readText()")).hash.slice(1);
+  };
+  // The last of three violations in one step, and a violation in a lesson's script.
+  for (const fragment of [`${TWO_BUGS}&t=1621`, "lesson=votes-twice"]) {
+    await open(fragment);
+    if (fragment.startsWith("lesson")) await page.getByLabel("Timeline").press("End");
+    await button(page, "Go back to the cause").last().click();
+    await see(page, ".alarm", /The bug acts in this step.*is violated/);
+    const explanation = await read();
+    await open(await copyLink());
+    await see(page, ".alarm", /The bug acts in this step.*is violated/);
+    assertEquals(await read(), explanation);
+  }
+  await page.keyboard.press("ArrowLeft");
+  assert(!(await copyLink()).includes("cause"));
+
+  await open(`${TWO_BUGS}&t=1000&cause=nonsense`);
+  await see(page, ".clock", "1.000 s");
+});
+
+playgroundTest("Continue responds during a replay, and playback starts after it", async (page, open) => {
+  const pause = page.locator(".guide").getByRole("button", { name: "Pause" });
+  for (const label of ["Heal", "Go back to the cause", "Reset", "Step forward"]) {
+    await open(`${TWO_BUGS}&t=1700`);
+    await page.emulateMedia({ reducedMotion: "no-preference" }); // so that a reset sandbox plays by itself
+    await page.getByLabel("Speed").selectOption("0.01");
+    if (label === "Step forward") {
+      await button(page, "All controls").click();
+      await page.getByLabel("Timeline").press("End"); // the next step is not recorded yet
+    }
+    const finishReplay = await holdReplay(page);
+    await button(page, label).first().click();
+    await see(page, "[role=status]", "Replaying");
+    await button(page, "Continue").click();
+    await pause.click();
+    await button(page, "Continue").click();
+    await pause.waitFor();
+    await finishReplay();
+    await page.getByText("Replaying").waitFor({ state: "detached" });
+    await page.locator(".clock", { hasNotText: await page.locator(".clock").innerText() }).waitFor();
+  }
+});
+
+playgroundTest(
+  "with all controls, a short phone shows every log with the nodes, and why a node stopped",
+  async (page, open) => {
+    await page.setViewportSize(SHORT_PHONE);
+    await open(`${DIVERGED_LOG}&t=3500`);
+    await button(page, "All controls").click();
+    const showLogs = () => page.locator(".logs table").evaluate((table) => table.scrollIntoView());
+    await showLogs();
+    await saveScreenshot(page, "playground-phone-all-logs", false);
+    for (const part of await page.locator(".cluster, .logs th:first-child").all()) {
+      assert(await isInView(part), await part.innerText());
+    }
+    await page.getByLabel("Speed").selectOption("1");
+    await button(page, "Play").click();
+    await see(page, ".caption", "Node 1 has stopped itself");
+    await saveScreenshot(page, "playground-phone-stopped", false);
+    assert(await isInView(page.locator(".caption")));
+
+    // They also fit when each node's values take a line of their own.
+    await open("do=1000+put+1+colour+red&do=1001+put+1+x+1&t=2000");
+    await button(page, "All controls").click();
+    await showLogs();
+    await saveScreenshot(page, "playground-phone-all-logs-long", false);
+    for (const part of await page.locator(".cluster, .logs th:first-child").all()) {
+      assert(await isInView(part), await part.innerText());
+    }
+  },
+);
 
 playgroundTest("the guide stays true whatever the user does", async (page, open) => {
   await open("lesson=votes-twice&fixed&do=200+heal&t=200");
@@ -390,15 +482,11 @@ playgroundTest("the guide stays true whatever the user does", async (page, open)
   await page.getByLabel("Timeline").press("End");
   await see(page, ".caption", /^Node 1 crashed, and the others elected node/);
 
-  // Hold back a request, as if the worker took long over it.
-  await page.evaluate(`{
-    const { postMessage } = Worker.prototype;
-    Worker.prototype.postMessage = function (data) { globalThis.finish = () => postMessage.call(this, data); };
-  }`);
+  const finishReplay = await holdReplay(page);
   await button(page, "Restart").click();
   await see(page, "[role=status]", "Replaying");
   await checkScreens(page, "slow-replay");
-  await page.evaluate("finish()");
+  await finishReplay();
   await see(page, ".caption", "You have taken over");
   assertEquals(await page.getByText("Replaying").count(), 0);
 
