@@ -95,6 +95,8 @@ export class KeyValueMachine implements StateMachine {
    * `ReplicatedState.estimateElapsedMs`.
    */
   estimateElapsedMs: () => number = () => 0;
+  /** Returns the time of the last applied entry, even if that entry did not reach this state machine. */
+  getLoggedTime: () => LoggedTime = () => this.#uncheckedState.now;
   /** Returns the cluster's feature level as of the last applied entry, on which some effects depend. */
   getFeatureLevel: () => number = () => FEATURE_LEVELS.length;
   /**
@@ -174,6 +176,7 @@ export class KeyValueMachine implements StateMachine {
       historyReaders: this.#historyReaders,
       retainedData: this.#retainedData,
       estimateElapsedMs: () => this.estimateElapsedMs(),
+      getLoggedTime: () => this.getLoggedTime(),
       getQuotaBytes: () => this.quota.effectiveBytes,
       getFeatureLevel: () => this.getFeatureLevel(),
     });

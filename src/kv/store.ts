@@ -23,6 +23,7 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     super(machine, sessions, new KeyValueRequests(machine), machine.slicer);
     machine.quota = this.quotas;
     machine.getFeatureLevel = () => this.configuration?.levels?.length ?? 0;
+    machine.getLoggedTime = () => this.time;
     machine.estimateElapsedMs = () => this.estimateElapsedMs();
   }
 

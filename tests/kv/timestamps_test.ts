@@ -3,6 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import {
   ByteReader,
   ByteWriter,
+  CONTROL_REPORT_WITH_HOLDS,
   encodeMembership,
   encodeTimestamp,
   ETCD_DATABASE,
@@ -10,6 +11,7 @@ import {
   KEY_VALUE_PAIR,
   type Mutation,
   NO_CONFIGURATION,
+  TENANT_REPORT_WITH_CLAIM,
   type Timestamp,
   type Watch,
   WATCH_EVENTS,
@@ -21,6 +23,7 @@ import { bytes, clientId } from "../support/kv/commands.ts";
 import { drain } from "../support/kv/history_harness.ts";
 import {
   atomic,
+  configureQueue,
   encodeStoreCommand,
   encodeStoreQuery,
   mutation,
@@ -73,6 +76,25 @@ function enqueue(store: Store, uncertaintyMs: number, due: Partial<Mutation>, gr
 Deno.test("a delay counts from the latest time that it may be, and includes downtime", () => {
   const isReady = enqueue(createStore(), 2_000, { ttlMs: 5_000 });
   assertEquals([isReady(6_999), isReady(7_000)], [false, true]);
+});
+
+Deno.test("after an outage, an idle store reports the later end of a timed pause", () => {
+  const store = createStore();
+  for (const tenant of ["", "acme"]) apply(store, {}, configureQueue("q", { pauseMs: 60_000 }, tenant));
+  const { digest } = store.machine;
+  apply(store, { timeMs: NOON_MS + 3_610_000, passedMs: 10_000 }); // an hour without a leader
+
+  const queue = { database: "", queue: bytes("q") };
+  const [, controls] = store.machine.query(encodeStoreQuery("queueStats", queue));
+  const [tenant] = store.machine.query(encodeStoreQuery("tenantStats", { ...queue, tenant: bytes("acme") }));
+  assertEquals(
+    [
+      CONTROL_REPORT_WITH_HOLDS.read(new ByteReader(controls!)).pausedUntilMs,
+      TENANT_REPORT_WITH_CLAIM.read(new ByteReader(tenant!)).pausedUntilMs,
+      store.machine.digest,
+    ],
+    [NOON_MS + 3_660_000, NOON_MS + 3_660_000, digest],
+  );
 });
 
 Deno.test("a delay that is shorter than the clocks' difference follows elapsed time", () => {

@@ -44,6 +44,7 @@ export interface State {
   readonly databases: Databases;
   readonly histories: Histories;
   readonly now: StoreTime;
+  readonly loggedTime: Pick<StoreTime, "timeMs" | "elapsedMs">;
   readonly latestTimeMs: number;
   readonly featureLevel: number;
   readonly usedBytes: number;
