@@ -428,7 +428,7 @@ browserTest("a failed job is found with its error, retried and purged in the das
   await page.locator("td summary").first().press("Enter");
   assertMatch(await page.locator("pre:visible").innerText(), /\n +at /);
   const oldestFirst = await Array.fromAsync(mail.list("failed"), ({ id }) => id);
-  assertEquals(await page.locator("tbody small").allInnerTexts(), oldestFirst.toReversed());
+  assertEquals(await page.locator("tbody small.id").allInnerTexts(), oldestFirst.toReversed());
   await page.locator("tr", { hasText: "ada@" }).locator("th summary").click();
   await page.getByText('"to": "ada@example.com"').waitFor();
   await checkScreens(page, "failed-jobs");

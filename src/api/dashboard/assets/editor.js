@@ -22,7 +22,7 @@ import {
   toParameter,
   tryParseJson,
 } from "./key_format.js";
-import { deletionNotice } from "./outcomes.js";
+import { outcomeWarning } from "./outcomes.js";
 import { computeTtlMs, formatExpiry, readEntry, toEditable, toUpload, Value, VALUE_TYPES } from "./values.js";
 import { ActionDialog, field } from "./widgets.js";
 /** @import { Entry, Key } from "../api_types.ts" */
@@ -148,7 +148,7 @@ export function DeleteDialog({ app, db, entry }) {
       destructive: true,
     },
     h("p", null, "The key is deleted on all nodes. Only history or a backup can bring it back."),
-    deletionNotice(current),
+    outcomeWarning(current, "delete"),
     notice,
   );
 }
@@ -181,6 +181,7 @@ export function RestoreDialog({ app, route, entry, latest }) {
     ActionDialog,
     { app, run, label, title, destructive: label !== "Restore" },
     h("p", null, `Its value of revision ${entry.mod_revision} is written as a new version, which ${expiry}.`),
+    outcomeWarning(current, "overwrite"),
     lostExpiry && h("p", { class: "notice" }, `This value ${lostExpiry}.`),
     notice ??
       (current && h("div", null, h("p", null, "It replaces the current value:"), valueAndExpiry(current))),
@@ -332,6 +333,7 @@ export function Editor({ app, route, entry, loadedMs, databases = [] }) {
     ActionDialog,
     { app, run, title, label, destructive: label !== "Save", subject: { db, key } },
     !entry && newKey.fields,
+    outcomeWarning(current, "overwrite"),
     isLossy && h("p", { class: "notice" }, `Only the expiry can be edited: this value ${LOSSY}.`),
     h(
       "label",

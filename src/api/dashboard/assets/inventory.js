@@ -6,13 +6,22 @@
 import { h } from "preact";
 import { request, useLiveData, withQuery } from "./api.js";
 import { count, duration, exactDuration, pluralize, withDatabase } from "./format.js";
-import { actionButton, card, detailed, loadingState, placeholder, readForm, table } from "./widgets.js";
+import { actionButton, card, detailed, loadingState, placeholder, searchForm, table } from "./widgets.js";
 /** @import { Lease, Lock } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 
 export const POLL_MS = 2_000;
 const PAGE_ROWS = 100;
 const MAX_SHOWN_WAITERS = 3;
+
+/**
+ * Names the token that a view needs, if this identity cannot open the view.
+ * @param {App["identity"]} identity @param {string} title the view's
+ */
+export function findNeededToken({ role, scopes }, title) {
+  if (title === "Leases") return role !== "admin" && "an admin token";
+  return title === "Locks" && scopes !== null && "a token without scopes";
+}
 
 /** @param {App} app */
 export function Leases(app) {
@@ -87,9 +96,7 @@ export function Locks(app) {
 export function useInventory(app, title, emptyText, render) {
   const { identity, query, paused } = app;
   const name = title.toLowerCase();
-  const needed = name === "leases"
-    ? identity.role !== "admin" && "an admin token"
-    : name === "locks" && identity.scopes && "a token without scopes";
+  const needed = findNeededToken(identity, title);
   const path = withQuery(name, { cursor: query.get("cursor") });
   const result = useLiveData(path, {
     load: (signal) => request(path, { signal }),
@@ -109,7 +116,8 @@ export function useInventory(app, title, emptyText, render) {
   return card(
     "",
     title,
-    name === "leases" && leaseSearch(id || ""),
+    name === "leases" &&
+      searchForm("Lease id", (text) => withQuery("#/leases", { id: text.trim() }), id || ""),
     loadingState(app, result),
     all &&
       (all.length === 0
@@ -122,19 +130,6 @@ export function useInventory(app, title, emptyText, render) {
       query.size > 0 && h("a", { href: `#/${name}` }, "First page"),
       next && h("a", { href: withQuery(`#/${name}`, next) }, "Next page"),
     ),
-  );
-}
-
-/** @param {string} id */
-function leaseSearch(id) {
-  /** @param {SubmitEvent} event */
-  const onSubmit = (event) => location.hash = withQuery("#/leases", { id: readForm(event).lease?.trim() });
-  const label = "Lease id";
-  return h(
-    "form",
-    { key: id, class: "id-search", role: "search", onSubmit },
-    h("input", { type: "search", name: "lease", defaultValue: id, placeholder: label, "aria-label": label }),
-    h("button", { class: "quiet" }, "Find"),
   );
 }
 

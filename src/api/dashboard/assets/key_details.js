@@ -8,6 +8,7 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { request, useLiveData } from "./api.js";
 import { DeleteDialog, Editor, RestoreDialog } from "./editor.js";
 import { timeOfDay } from "./format.js";
+import { findNeededToken } from "./inventory.js";
 import { formatKey, formatKeyPath, formatLink, toParameter } from "./key_format.js";
 import { jobLine } from "./outcomes.js";
 import { formatExpiry, readEntry, readWithinHistory, Value } from "./values.js";
@@ -81,7 +82,7 @@ export function KeyDetails({ app, route, canWrite }) {
     ),
     loadingState(app, result),
     entry === null && placeholder(formatAbsence(revision, readRevision)),
-    entry && [metadata(entry, result.loadedMs, !revision), jobLine(app, db, entry), h(Value, { entry })],
+    entry && [metadata(app, entry, result.loadedMs, !revision), jobLine(app, db, entry), h(Value, { entry })],
     history[0]?.entries[0] && historyList(route, history, viewed),
   );
 }
@@ -113,10 +114,11 @@ async function loadHistory({ db, key, revision }, signal) {
   return isComplete ? [newest] : [newest, await read(HISTORY_ITEMS, revision)];
 }
 
-/** @param {Entry} entry @param {number | undefined} loadedMs @param {boolean} isCurrent */
-function metadata(entry, loadedMs, isCurrent) {
+/** @param {App} app @param {Entry} entry @param {number | undefined} loadedMs @param {boolean} isCurrent */
+function metadata({ identity }, entry, loadedMs, isCurrent) {
   const text = formatExpiry(entry, loadedMs);
-  const expiry = entry.lease ? h("a", { href: `#/leases?id=${entry.lease}` }, text) : text;
+  const hasLink = entry.lease && !findNeededToken(identity, "Leases");
+  const expiry = hasLink ? h("a", { href: `#/leases?id=${entry.lease}` }, text) : text;
   const facts = {
     Version: h("code", null, entry.version),
     ...entry.mod_revision !== null && { Revision: entry.mod_revision },

@@ -8,7 +8,7 @@ import { h, render } from "preact";
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { hasToken, request, storeToken, useEventValue, useLiveData } from "./api.js";
 import { timeOfDay } from "./format.js";
-import { Leases, Locks } from "./inventory.js";
+import { findNeededToken, Leases, Locks } from "./inventory.js";
 import { Queues } from "./queues.js";
 import { Keys } from "./keys.js";
 import { ClusterOverview } from "./overview.js";
@@ -152,7 +152,7 @@ function Console({ identity, hasStore, authenticate, showDialog, notify }) {
   const health = error
     ? { status: "down", text: `No connection to node ${identity.node}` }
     : overview?.health ?? { status: "unknown", text: "Connecting" };
-  const tabs = VIEWS.map(({ path, name }) =>
+  const tabs = VIEWS.filter(({ name }) => !findNeededToken(identity, name)).map(({ path, name }) =>
     h("a", { href: path, "aria-current": path === view.path && "page" }, name)
   );
   return [

@@ -57,14 +57,17 @@ export function jobLine({ identity }, db, entry) {
 }
 
 /**
- * Says what deleting a key means for the job whose outcome it holds.
+ * Says what deleting or overwriting a key means for the job whose outcome it holds.
  * @param {Entry | null | undefined} entry
+ * @param {"delete" | "overwrite"} action
  */
-export function deletionNotice(entry) {
+export function outcomeWarning(entry, action) {
   const { state, id } = parseOutcome(entry) ?? {};
+  // The job keeps a key whose new text still starts with its id.
+  const loss = `it ${action === "delete" ? "will" : "may"} record nothing`;
   const effect = state === "pending"
-    ? "The job is not cancelled, but it will record nothing."
-    : state === "failed" && "If the job is retried, it will record nothing.";
+    ? `If you ${action} it, the job is not cancelled, but ${loss}, and a parent job can start without its result.`
+    : state === "failed" && `If you ${action} it and the job is retried, ${loss}.`;
   return effect && h("p", { class: "notice" }, `This is the ${state} outcome of job ${id}. ${effect}`);
 }
 

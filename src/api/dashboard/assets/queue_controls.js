@@ -6,7 +6,7 @@
 import { h } from "preact";
 import { findSimilarName } from "../../../text/similar_names.js";
 import { request, useLiveData, withQuery } from "./api.js";
-import { count, DAY_MS, exactDuration, pluralize, timeOfDay, withDatabase } from "./format.js";
+import { count, DAY_MS, duration, exactDuration, pluralize, timeOfDay, withDatabase } from "./format.js";
 import { hasPlainKeys, toHex } from "./key_format.js";
 import { actionButton, detailed, field, table } from "./widgets.js";
 /** @import { Queue, QueueGroup, QueueSettings, Tenant, TenantSettings } from "../api_types.ts" */
@@ -32,7 +32,9 @@ const MAX_COUNT = 1_000_000_000;
 const MAX_WINDOW_SECONDS = 31_622_400;
 const MAX_RETENTION_DAYS = 36_525;
 const MAX_PAUSE_MINUTES = 527_040;
-const ISOLATION = "suspects (jobs whose claims keep lapsing) make workers run one job at a time";
+const ISOLATION = "a job whose claims keep lapsing must run alone";
+export const PARENT_WARNING =
+  "Deleting a child job can start its parent, the job that waits for its outcome.";
 
 /** @param {QueueName} queue */
 export function formatName({ db, name }) {
@@ -354,11 +356,15 @@ export function retryAllButton(app, queue, { failed }, label = "Retry all") {
     title: `Retry ${format(failed)} of ${formatTarget(queue)}?`,
     run: () =>
       post(queue, "retry-all", { tenant: queue.tenant }).then(({ count }) => `Retrying ${format(count)}.`),
-  }, "Each becomes ready, with all its attempts.");
+  }, "Each gets all its attempts again. A parent job first waits for its pending children.");
 }
 
-/** @param {App} app @param {QueueName} queue @param {Stats} stats @param {State | "all"} state */
-export function purgeButton(app, queue, stats, state) {
+/**
+ * @param {App} app @param {QueueName} queue @param {State | "all"} state
+ * @param {Stats} stats those of the queue or tenant, also for a purge of one group
+ */
+export function purgeButton(app, queue, state, stats) {
+  const { tenant, group } = queue;
   const noun = state === "all" ? "job" : `${state} job`;
   const format = (/** @type {number} */ total) => pluralize(total, noun, `${noun}s`);
   const total = state === "all" ? countJobs(stats) : stats[state];
@@ -366,16 +372,31 @@ export function purgeButton(app, queue, stats, state) {
     app,
     {
       label: "Purge",
-      title: `Delete ${format(total)} of ${formatTarget(queue)}?`,
+      title: `Delete ${group ? `the ${noun}s of group ${group} in` : `${format(total)} of`} ${
+        formatTarget(queue)
+      }?`,
       destructive: true,
       run: () =>
-        post(queue, "purge", { state, tenant: queue.tenant }).then(({ count }) =>
-          `Deleted ${format(count)}.`
-        ),
+        post(queue, "purge", { state, tenant, group: group || undefined })
+          .then(({ count }) => `Deleted ${format(count)}.`),
     },
     `This deletes all its ${noun}s, including any that arrive before you confirm. It cannot be undone.`,
-    state === "failed" && stats.blocked_groups > 0 && unblockingNotice("each blocked group"),
+    state === "failed"
+      ? stats.blocked_groups > 0 && unblockingNotice(group ? `group ${group}` : "each blocked group")
+      : h("p", null, PARENT_WARNING),
   );
+}
+
+/**
+ * A count as a link to its jobs. The claimed jobs, which are listed oldest first, also get that job's age.
+ * @param {QueueName} queue @param {State} state
+ * @param {Record<State, number> & Pick<Partial<Stats>, "claim_age_ms">} stats
+ */
+export function countLink(queue, state, { [state]: total, claim_age_ms: ageMs }) {
+  const link = (/** @type {string} */ text) => h("a", { href: linkTo(queue, state) }, text);
+  const hasAge = state === "claimed" && typeof ageMs === "number";
+  if (total === 0) return "0";
+  return hasAge ? detailed(link(count(total)), link(`oldest: ${duration(ageMs)}`)) : link(count(total));
 }
 
 /**
@@ -385,14 +406,9 @@ export function purgeButton(app, queue, stats, state) {
  * @param {(row: Row) => State | undefined} chooseState the state that the name links to
  */
 function linkColumns(heading, locate, chooseState) {
-  const link = (/** @type {Row} */ row, /** @type {State | undefined} */ state, /** @type {string} */ text) =>
-    h("a", { href: linkTo(locate(row), state) }, text);
   return Object.fromEntries([
-    [heading, (/** @type {Row} */ row) => link(row, chooseState(row), row.name)],
-    ...STATES.map((state) => [
-      LABELS[state],
-      (/** @type {Row} */ row) => row[state] === 0 ? "0" : link(row, state, count(row[state])),
-    ]),
+    [heading, (/** @type {Row} */ row) => h("a", { href: linkTo(locate(row), chooseState(row)) }, row.name)],
+    ...STATES.map((state) => [LABELS[state], (/** @type {Row} */ row) => countLink(locate(row), state, row)]),
   ]);
 }
 
@@ -419,7 +435,7 @@ export function tenantTable(app, { db, name }, tenants) {
     Actions: app.identity.role !== "read" && ((tenant) => [
       ...pauseButtons(app, locate(tenant), tenant),
       tenant.failed > 0 && retryAllButton(app, locate(tenant), tenant, "Retry failed"),
-      countJobs(tenant) > 0 && purgeButton(app, locate(tenant), tenant, "all"),
+      countJobs(tenant) > 0 && purgeButton(app, locate(tenant), "all", tenant),
     ]),
   });
 }

@@ -17,7 +17,7 @@ import {
   errorMessage,
   loadingState,
   placeholder,
-  readForm,
+  searchForm,
   table,
 } from "./widgets.js";
 import { Chart } from "./charts.js";
@@ -25,15 +25,16 @@ import { EndedJob, jobDetails, LostOutcomeNotice } from "./outcomes.js";
 import {
   apiPath,
   countJobs,
+  countLink,
   findLargestState,
   formatHolds,
   formatName,
-  formatTarget,
   groupTable,
   LABELS,
   linkTo,
   linkToJob,
   MAX_LISTED_ROWS,
+  PARENT_WARNING,
   post,
   purgeButton,
   queueControls,
@@ -47,7 +48,7 @@ import { editMessage, loadJob, loadPayload } from "./queue_editor.js";
 /** @import { App } from "./widgets.js" */
 /** @import { QueueName, State, Stats, Summary } from "./queue_controls.js" */
 
-const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
+const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "Started", failed: "Failed at" };
 const PAGE_JOBS = 20;
 const LISTED_ROWS = 20;
 const PREVIEW_LENGTH = 300;
@@ -185,10 +186,14 @@ function sizeLine(queue) {
   return h("p", { class: "notice", role: "status" }, `${text} ${advice}`);
 }
 
+/** @param {QueueName} queue @param {Stats} stats */
+function claimAgeLine(queue, { claim_age_ms: ageMs }) {
+  const link = ageMs !== null && h("a", { href: linkTo(queue, "claimed") }, duration(ageMs));
+  return link && h("p", { class: "aside" }, "The oldest claimed job has been running for ", link, ".");
+}
+
 /** @param {App} app */
 function QueueList(app) {
-  const countLink = (/** @type {State} */ state) => (/** @type {Queue} */ queue) =>
-    queue[state] === 0 ? "0" : h("a", { href: linkTo(queue, state) }, count(queue[state]));
   return useInventory(
     app,
     "Queues",
@@ -202,11 +207,11 @@ function QueueList(app) {
             }, queue.name),
             queue.db && `database ${queue.db}`,
           ),
-        Ready: (queue) => detailed(countLink("ready")(queue), formatHolds(queue)),
-        Delayed: countLink("delayed"),
-        Claimed: countLink("claimed"),
+        Ready: (queue) => detailed(countLink(queue, "ready", queue), formatHolds(queue)),
+        Delayed: (queue) => countLink(queue, "delayed", queue),
+        Claimed: (queue) => countLink(queue, "claimed", queue),
         Failed: (queue) =>
-          detailed(countLink("failed")(queue), queue.dropped > 0 && `${count(queue.dropped)} dropped`),
+          detailed(countLink(queue, "failed", queue), queue.dropped > 0 && `${count(queue.dropped)} dropped`),
         Completed: ({ completed }) => count(completed),
         Size: (queue) =>
           detailed(
@@ -253,18 +258,6 @@ function DelayedNotice({ text }) {
 /** @param {QueueName} queue */
 function jobSearch(queue, id = "") {
   return searchForm("Job id", (text) => linkToJob(queue, text.trim()), id);
-}
-
-/** @param {string} label @param {(text: string) => string | Promise<string>} toLink */
-function searchForm(label, toLink, defaultValue = "") {
-  /** @param {SubmitEvent} event */
-  const onSubmit = async (event) => location.hash = await toLink(readForm(event).text ?? "");
-  return h(
-    "form",
-    { key: defaultValue, class: "id-search", role: "search", onSubmit },
-    h("input", { type: "search", name: "text", defaultValue, placeholder: label, "aria-label": label }),
-    h("button", { class: "quiet" }, "Find"),
-  );
 }
 
 /**
@@ -446,6 +439,7 @@ function Jobs(app) {
     stats && sizeLine(stats),
     stats && unattendedNotice(app, stats, shown?.stats),
     filterLine(queue, "tenant", state),
+    shown && !queue.group && claimAgeLine(queue, shown.stats),
     summary && queueControls(app, queue, summary),
     stats && activity && activityChart(stats, activity.minutes),
     jobSearch(queue),
@@ -454,14 +448,11 @@ function Jobs(app) {
       "div",
       { class: "toolbar" },
       stateTabs(queue, state, shown?.stats),
-      app.identity.role !== "read" && shown && settings &&
-        (queue.group
-          ? page?.messages.length > 0 && purgeGroupButton(app, queue, settings, state)
-          : shown.stats[state] > 0 &&
-            [
-              state === "failed" && retryAllButton(app, queue, shown.stats),
-              purgeButton(app, queue, shown.stats, state),
-            ]),
+      app.identity.role !== "read" && shown &&
+        (queue.group ? page.messages.length : shown.stats[state]) > 0 && [
+        state === "failed" && !queue.group && retryAllButton(app, queue, shown.stats),
+        purgeButton(app, queue, state, shown.stats),
+      ],
     ),
     loadingState(app, result),
     state === "failed" && !queue.tenant && stats && stats.dropped > 0 &&
@@ -538,27 +529,31 @@ function foldedError(error) {
   );
 }
 
-/** Whether a group's jobs in this state block it. @param {QueueSettings} settings @param {State} state */
-function blocksGroup({ group_concurrency }, state) {
-  return state === "failed" && group_concurrency === 1;
-}
-
 /**
  * @param {App} app @param {QueueName} queue @param {QueueSettings} settings
  * @param {State} state @param {QueuedJob[]} jobs
  */
 function jobTable(app, queue, settings, state, jobs) {
   const describe = (/** @type {string} */ id) => `job ${id} of queue ${formatName(queue)}`;
+  /** Changes a job, unless it has left the state that is shown. @param {string} action @param {string} id */
+  const change = (action, id) =>
+    post(queue, action, { id, state }).catch((error) => {
+      throw error.status === 404
+        ? new Error(`the job has left the state "${state}"; look at it again`)
+        : error;
+    });
+  const formatTime = (/** @type {string} */ time) => timeOfDay(Date.parse(time));
   return table(jobs, ({ id }) => id, {
     Job: (job) => [
       h(FoldedPayload, { queue, job }),
       h("small", { class: "id" }, h("a", { href: linkToJob(queue, job.id) }, job.id)),
+      job.enqueued_at && h("small", null, `Enqueued ${formatTime(job.enqueued_at)}`),
       // A name can be a URL, which would leave no width for the error in a column of its own.
       ...nameLines({ ...queue, tenant: job.tenant ?? undefined, group: job.group }, state),
     ],
     Priority: jobs.some(({ priority }) => priority !== 0) && (({ priority }) => priority),
     Attempts: ({ attempts }) => count(attempts),
-    [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
+    [TIME_LABELS[state]]: ({ time }) => time ? formatTime(time) : "–",
     "Last error": ({ error }) => error === null ? "–" : foldedError(error),
     Actions: app.identity.role !== "read" && (({ id, tenant, group }) => [
       state === "failed" && actionButton(
@@ -566,9 +561,9 @@ function jobTable(app, queue, settings, state, jobs) {
         {
           label: "Retry",
           title: `Retry ${describe(id)}?`,
-          run: () => post(queue, "retry", { id }).then(() => "The job is ready again."),
+          run: () => change("retry", id).then(() => "The job was retried."),
         },
-        "It becomes ready, with all its attempts.",
+        "It gets all its attempts again. A parent job first waits for its pending children.",
         h(LostOutcomeNotice, { app, queue, id }),
       ),
       state !== "claimed" &&
@@ -581,7 +576,7 @@ function jobTable(app, queue, settings, state, jobs) {
         {
           label: "Run now",
           title: `Run ${describe(id)} now?`,
-          run: () => post(queue, "retry", { id }).then(() => "The job is ready."),
+          run: () => change("retry", id).then(() => "The job is ready."),
         },
         "It stops waiting, and keeps its attempts and last error.",
         h(LostOutcomeNotice, { app, queue, id }),
@@ -592,12 +587,13 @@ function jobTable(app, queue, settings, state, jobs) {
           label: "Delete",
           title: `Delete ${describe(id)}?`,
           destructive: true,
-          run: () => post(queue, "cancel", { id }).then(() => "The job was deleted."),
+          run: () => change("cancel", id).then(() => "The job was deleted."),
         },
         state === "failed"
           ? "This cannot be undone. If the job has an outcome, that stays failed."
           : "This cancels the job, and cannot be undone. A running handler may keep working until it notices.",
-        group !== null && blocksGroup(settings, state) &&
+        state !== "failed" && h("p", null, PARENT_WARNING),
+        group !== null && state === "failed" && settings.group_concurrency === 1 &&
           unblockingNotice(`group ${group}${tenant === null ? "" : ` of tenant ${tenant}`}`),
       ),
     ]),
@@ -612,23 +608,4 @@ function nameLines(queue, state) {
     queue.tenant && line("Tenant ", queue.tenant, { ...queue, group: null }),
     queue.group && line("Group ", queue.group, queue),
   ];
-}
-
-/** @param {App} app @param {QueueName} queue @param {QueueSettings} settings @param {State} state */
-function purgeGroupButton(app, queue, settings, state) {
-  const { tenant, group } = queue;
-  return actionButton(
-    app,
-    {
-      label: "Purge",
-      title: `Delete the ${state} jobs of group ${group} in ${formatTarget(queue)}?`,
-      destructive: true,
-      run: () =>
-        post(queue, "purge", { state, tenant, group }).then(({ count }) =>
-          `Deleted ${pluralize(count, "job", "jobs")}.`
-        ),
-    },
-    "This includes any that arrive before you confirm. It cannot be undone.",
-    blocksGroup(settings, state) && unblockingNotice(`group ${group}`),
-  );
 }

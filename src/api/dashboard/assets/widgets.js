@@ -59,6 +59,21 @@ export function readForm(event) {
   return Object.fromEntries(fields.map(([name, value]) => [name, `${value}`]));
 }
 
+/**
+ * A form that opens the link for what was typed.
+ * @param {string} label @param {(text: string) => string | Promise<string>} toLink
+ */
+export function searchForm(label, toLink, defaultValue = "") {
+  /** @param {SubmitEvent} event */
+  const onSubmit = async (event) => location.hash = await toLink(readForm(event).text ?? "");
+  return h(
+    "form",
+    { key: defaultValue, class: "id-search", role: "search", onSubmit },
+    h("input", { type: "search", name: "text", defaultValue, placeholder: label, "aria-label": label }),
+    h("button", { class: "quiet" }, "Find"),
+  );
+}
+
 /** @param {string | undefined} text */
 export function errorMessage(text) {
   return text
