@@ -4,23 +4,10 @@
  * @module
  */
 import type { CommandTable } from "./command.ts";
+import { QUICK_COMMANDS } from "./quick/quick_commands.ts";
 
 export const CLIENT_COMMANDS: CommandTable = {
-  "put set putrnd delete del increment touch": () => import("./commands/client/write_commands.ts"),
-  "get list ls data show": () => import("./commands/client/read_commands.ts"),
-  "watch": () => import("./commands/client/watch_command.ts"),
-  "atomic": () => import("./commands/client/atomic_command.ts"),
-  "db": () => import("./commands/client/db_commands.ts"),
-  "history": () => import("./commands/client/history_commands.ts"),
-  "machine": () => import("./commands/client/machine_commands.ts"),
-  "lock elect": () => import("./commands/lock/lock_command.ts"),
-  "locks lease": () => import("./commands/lock/lease_commands.ts"),
-  "queue": () => import("./commands/queue/queue_commands.ts"),
-  "status": () => import("./commands/cluster/status_command.ts"),
-  "explain": () => import("./commands/cluster/explain_command.ts"),
-  "bootstrap resume": () => import("./commands/cluster/start_commands.ts"),
-  "member members register deregister transfer ping snapshot": () =>
-    import("./commands/cluster/member_commands.ts"),
+  ...QUICK_COMMANDS,
   "backup": () => import("./commands/backup/backup_command.ts"),
   "revert": () => import("./commands/backup/revert_command.ts"),
   "export": () => import("./commands/backup/export_command.ts"),

@@ -16,17 +16,20 @@ const PERMISSIONS = [
 ];
 
 /**
- * The V8 flags that drafty runs with. Without the first three, V8 discards the optimized code of an idle
+ * The V8 flags that a node needs. Without the first three, V8 discards the optimized code of an idle
  * node, and the next burst of requests runs cold.
  *
  * The last bounds garbage. V8 sizes its heap for the host rather than the container, and on a large host lets
  * it grow to four times its live size between full collections. See `docs/operating/memory.md` for the
  * consequences.
- *
- * Every command uses all of them, because V8's code cache is valid for only one set of flags.
  */
-export const V8_FLAGS =
+export const NODE_V8_FLAGS =
   "--v8-flags=--no-memory-reducer,--retain-maps-for-n-gc=1000000,--no-flush-bytecode,--heap-growing-percent=30";
+/**
+ * The V8 flags that drafty runs with: a node's, and one that enables the quick bundle's compile hint. Every
+ * command uses all of them, because V8's code cache is valid for only one set of flags.
+ */
+export const V8_FLAGS = `${NODE_V8_FLAGS},--compile-hints-magic`;
 
 export interface CommandLine {
   readonly program: string;

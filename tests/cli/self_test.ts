@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import EMBEDDING_GUIDE from "../../docs/guides/embedding.md" with { type: "text" };
-import { buildSelfCommand, V8_FLAGS } from "../../src/cli/self.ts";
+import { buildSelfCommand, NODE_V8_FLAGS, V8_FLAGS } from "../../src/cli/self.ts";
 
 const PERMISSIONS = [
   "--allow-env=DRAFTY_TLS_CA,DRAFTY_TLS_CERT,DRAFTY_TLS_KEY,DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
@@ -46,6 +46,6 @@ Deno.test("buildSelfCommand() runs an extensionless script as JavaScript and ign
   ]);
 });
 
-Deno.test("the embedding guide gives the V8 flags that the executable has", () => {
-  assertEquals(EMBEDDING_GUIDE.match(/--v8-flags=[^`]+/)?.[0], V8_FLAGS);
+Deno.test("the embedding guide gives the V8 flags that a node needs", () => {
+  assertEquals(EMBEDDING_GUIDE.match(/--v8-flags=[^`]+/)?.[0], NODE_V8_FLAGS);
 });
