@@ -7,12 +7,14 @@
  *
  * @module
  */
+import { runtimePlatform } from "../../client/mod.ts";
 import { requireDenoVersion } from "../../platform/deno_version.ts";
 import type { Invocation } from "../command.ts";
 import { parseCommandLine } from "../command_line.ts";
 import { dispatch, reportError, requireUtf8 } from "../dispatch.ts";
 import { keepHangupIgnored } from "../hangup.ts";
 import { closeInspectorOnSignal } from "../inspector.ts";
+import { startLightTimer } from "../light_timer.ts";
 import { processIo } from "../terminal/io.ts";
 import { isNodeId } from "../values.ts";
 import { QUICK_COMMANDS } from "./quick_commands.ts";
@@ -21,6 +23,7 @@ const invocation = await parseQuickCommand(Deno.args);
 if (invocation !== undefined) {
   keepHangupIgnored();
   closeInspectorOnSignal();
+  runtimePlatform().after = startLightTimer; // every client in this process shares that platform
   const io = processIo();
   Deno.exit(await dispatch(invocation, io).catch((error) => reportError(error, Deno.args, io)));
 }

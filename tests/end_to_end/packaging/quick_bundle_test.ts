@@ -208,6 +208,13 @@ testOnProcesses("the real quick bundle", async (t) => {
     }
   });
 
+  await t.step("runs a short command without the timers that make Deno load node:timers", async () => {
+    const traps = ["setTimeout", "clearTimeout", "setInterval", "clearInterval"]
+      .map((name) => `Object.defineProperty(globalThis, "${name}", { get: () => Deno.exit(99) });`);
+    await writeScript(`${home.path}/trapped`, WHOLE, DENO, traps.join("") + quickBundle);
+    assertEquals(await home.run("./trapped put k v"), { code: 0, stdout: "OK\n", stderr: "" });
+  });
+
   await t.step("leaves help and mistakes to the whole program", async () => {
     for (const line of [
       "get --help",
