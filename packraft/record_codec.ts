@@ -35,8 +35,8 @@ export interface Field {
 
 type RecordCodec = Codec<Record<string, unknown>>;
 
-/** Returns the fastest codec for these fields that the runtime allows. */
-export function createRecordCodec<T>(fields: readonly Field[]): Codec<T> {
+/** Returns the fastest codec that the runtime allows, for the fields that `listFields` returns. */
+export function createRecordCodec<T>(listFields: () => readonly Field[]): Codec<T> {
   // A process uses few of the record types, so each codec is built on first use. `build` then overwrites the
   // `write` and `read` stubs below, so that later calls go straight to the built codec.
   let built: RecordCodec | undefined;
@@ -45,7 +45,7 @@ export function createRecordCodec<T>(fields: readonly Field[]): Codec<T> {
     read: (reader) => build().read(reader),
   };
   function build(): RecordCodec {
-    built ??= canGenerateCode() ? generateCodec(fields) : createLoopCodec(fields);
+    built ??= canGenerateCode() ? generateCodec(listFields()) : createLoopCodec(listFields());
     return Object.assign(codec, built);
   }
   return codec as Codec<T>;
