@@ -4,7 +4,9 @@
  * The real runtime (denort) would have to be downloaded. Any executable can replace it, since the binary is
  * only inspected.
  */
-import { writeScript } from "../../../tools/build.ts";
+import { readdirSync } from "node:fs";
+import { DatabaseSync } from "node:sqlite";
+import { WARM_UP_ARGUMENTS, writeScript } from "../../../tools/build.ts";
 import { VARIABLES } from "../../../tools/permissions.ts";
 import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
@@ -74,6 +76,7 @@ testOnProcesses("the build falls back to a script if the compiled program is not
     assertEquals((await Deno.readTextFile(`${folder}/drafty`)).slice(0, 2), "#!");
     await assertLauncherFailures(folder);
     await assertNoUpdateCheck(folder);
+    await assertWarmUpFillsCodeCache(folder);
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
@@ -92,6 +95,19 @@ testOnProcesses(
     }
   },
 );
+
+/** Repeats the build's warm-up with an empty cache, which the smoke test has not filled. */
+async function assertWarmUpFillsCodeCache(folder: string): Promise<void> {
+  const cache = await Deno.makeTempDir({ dir: folder });
+  await new Deno.Command(`${folder}/drafty`, { args: WARM_UP_ARGUMENTS, env: { DENO_DIR: cache } }).output();
+  const name = readdirSync(cache).find((name) => /^v8_code_cache_v\d+$/.test(name));
+  using database = new DatabaseSync(`${cache}/${name}`);
+  const modules = database.prepare("SELECT specifier FROM codecache").all().map((row) => row.specifier).join(
+    "\n",
+  );
+  assertMatch(modules, /\/drafty$/m);
+  assertMatch(modules, /\/quick-\w+\.js$/m);
+}
 
 /** Launcher failures must not use Deno's exit code 1, which drafty uses for "key not found". */
 async function assertLauncherFailures(folder: string): Promise<void> {
