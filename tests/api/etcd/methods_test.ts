@@ -1,8 +1,10 @@
 /** Methods on a node whose state is hard to bring about in a cluster. */
-import { assertEquals, assertLessOrEqual } from "@std/assert";
+import { assertEquals, assertLessOrEqual, fail } from "@std/assert";
+import { crc32 } from "../../../packraft/mod.ts";
 import { MAINTENANCE_METHODS } from "../../../src/api/etcd/cluster.ts";
 import { GRPC } from "../../../src/api/etcd/grpc.ts";
 import { LEASE_METHODS } from "../../../src/api/etcd/lease.ts";
+import { LocalMember } from "../../../src/api/etcd/local_member.ts";
 import type { UnaryMethod } from "../../../src/api/etcd/method.ts";
 import type { Encoded, Init } from "../../../src/api/etcd/protocol.ts";
 import { EtcdService } from "../../../src/service/mod.ts";
@@ -51,4 +53,22 @@ Deno.test("a long list of leases is encoded in slices", async () => {
   const sizes = ((await call("Lease/LeaseLeases")).leases as Encoded[]).map(({ length }) => length);
   assertEquals(sizes.reduce((sum, size) => sum + size), 4_000);
   assertLessOrEqual(Math.max(...sizes), 1_000);
+});
+
+Deno.test("a response's header has the current term and cluster, and needs no node report", () => {
+  const { node } = createNode();
+  const getReport = () => fail("a report was created");
+  const member = new LocalMember(
+    { config: { clusterId: "shop" }, reader: { backend: node }, getReport } as never,
+  );
+  const toId = (text: string) => crc32(new TextEncoder().encode(text));
+  assertEquals(member.createHeader(5), { clusterId: toId("shop"), memberId: 1, revision: 5, raftTerm: 1 });
+  node.view.currentTerm = 2;
+  node.view.configuration.clusterUid = "-uid";
+  assertEquals(member.createHeader(6), {
+    clusterId: toId("shop-uid"),
+    memberId: 1,
+    revision: 6,
+    raftTerm: 2,
+  });
 });
