@@ -45,6 +45,10 @@ export function createRecordCodec<T>(listFields: () => readonly Field[]): Codec<
     read: (reader) => build().read(reader),
   };
   function build(): RecordCodec {
+    if (deferredRecords > 0) {
+      deferredRecords--;
+      return createLoopCodec(listFields()); // and keep the stubs
+    }
     built ??= canGenerateCode() ? generateCodec(listFields()) : createLoopCodec(listFields());
     return Object.assign(codec, built);
   }
@@ -192,6 +196,17 @@ export function disableCodeGeneration(): void {
     throw new Error("disableCodeGeneration() must be called before any record is encoded or decoded");
   }
   isGenerationAllowed = false;
+}
+
+/** How many more records are encoded or decoded before any codec is generated. */
+let deferredRecords = 0;
+
+/**
+ * Makes the next `count` records use the loop codec. This is for a process that is likely to exit after a few
+ * messages, which is too soon for a generated codec to repay the time that it takes to compile.
+ */
+export function deferCodeGeneration(count: number): void {
+  deferredRecords = count;
 }
 
 /** Whether an optional field is empty. */

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { deferCodeGeneration } from "../../../packraft/mod.ts";
 import { runtimePlatform } from "../../client/mod.ts";
 import { requireDenoVersion } from "../../platform/deno_version.ts";
 import type { Invocation } from "../command.ts";
@@ -19,11 +20,15 @@ import { processIo } from "../terminal/io.ts";
 import { isNodeId } from "../values.ts";
 import { QUICK_COMMANDS } from "./quick_commands.ts";
 
+/** More records than a short command encodes and decodes. */
+const SHORT_COMMAND_RECORDS = 100;
+
 const invocation = await parseQuickCommand(Deno.args);
 if (invocation !== undefined) {
   keepHangupIgnored();
   closeInspectorOnSignal();
   runtimePlatform().after = startLightTimer; // every client in this process shares that platform
+  deferCodeGeneration(SHORT_COMMAND_RECORDS);
   const io = processIo();
   Deno.exit(await dispatch(invocation, io).catch((error) => reportError(error, Deno.args, io)));
 }
