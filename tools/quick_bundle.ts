@@ -21,17 +21,33 @@ const QUICK_WORDS = firstWords(QUICK_COMMANDS);
 const OTHER_WORDS = [...firstWords(COMMANDS), "help", "--data"]
   .filter((word) => word !== "client" && !QUICK_WORDS.includes(word));
 
+/** Additions to a script: shell `commands` for its launcher, and a `lastLine` that follows its program. */
+export interface ScriptParts {
+  readonly commands: readonly string[];
+  readonly lastLine?: string;
+}
+
+/**
+ * The npm command's test of whether Deno can keep a code cache. Without one, as with a read-only home directory,
+ * compiling the whole quick bundle on every run would be slower than loading the chunks.
+ */
+export const CODE_CACHE_CHECK = {
+  commands: ['[ -w "${DENO_DIR:-${XDG_CACHE_HOME:-$HOME}}" ] || export DRAFTY_NO_CODE_CACHE=1'],
+  condition: '!Deno.env.has("DRAFTY_NO_CODE_CACHE")',
+};
+
 /**
  * Returns JavaScript that runs the output of `writeLazyChunks`.
  *
  * @param folderUrl a JavaScript expression for the URL of that folder, with a trailing slash
+ * @param condition a JavaScript expression that must be true for the quick bundle to load
  */
-export function formatProgramImports(folderUrl: string): string {
+export function formatProgramImports(folderUrl: string, condition = "true"): string {
   return `const folder = ${folderUrl};
   const quickWords = ${JSON.stringify(QUICK_WORDS)};
   const otherWords = ${JSON.stringify(OTHER_WORDS)};
   const command = Deno.args.find((word) => quickWords.includes(word) || otherWords.includes(word));
-  if (quickWords.includes(command)) await import(folder + "quick.js");
+  if (quickWords.includes(command) && ${condition}) await import(folder + "quick.js");
   await import(folder + "drafty.js");`;
 }
 
@@ -40,7 +56,7 @@ export function formatProgramImports(folderUrl: string): string {
  * Deno can load only a whole file, so the launcher's `commands` unpack that line into the user's cache folder, and set
  * `drafty_preload` to the copy. If anything fails, they print nothing and leave the variable empty.
  */
-export async function embedQuickBundle(bundle: string): Promise<{ commands: string[]; lastLine: string }> {
+export async function embedQuickBundle(bundle: string): Promise<ScriptParts> {
   const name = `quick-${createHash("sha256").update(bundle).digest("hex").slice(0, 16)}.js`;
   const isPrivate = "! -perm -020 ! -perm -002";
   // A copy is used for one day and deleted after two, so no other version deletes it just before Deno opens it.

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertLess, assertNotEquals } from "@std/assert";
 import { chmodSync, chownSync, readdirSync, statSync, truncateSync, utimesSync } from "node:fs";
 import { createBundle, createQuickBundle, writeScript } from "../../../tools/build.ts";
-import { formatProgramImports } from "../../../tools/quick_bundle.ts";
+import { CODE_CACHE_CHECK, embedQuickBundle, formatProgramImports } from "../../../tools/quick_bundle.ts";
 import { shellQuoted } from "../../../src/cli/formats/shell_quoting.ts";
 import { allocateAddresses, formatNodeTables } from "../../../src/cli/commands/demo/local_addresses.ts";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
@@ -31,7 +31,7 @@ class Home implements Disposable {
   /** Creates a home with the script `drafty`, which has run once and has thus cached its quick bundle. */
   static async withCopy(): Promise<Home> {
     const home = new Home();
-    await writeScript(`${home.path}/drafty`, WHOLE, DENO, QUICK);
+    await writeScript(`${home.path}/drafty`, WHOLE, DENO, await embedQuickBundle(QUICK));
     assertEquals(await home.run("./drafty get k"), RAN_QUICK);
     return home;
   }
@@ -55,6 +55,14 @@ class Home implements Disposable {
   }
 }
 
+/** Writes a stand-in for the npm command, as `npm`. */
+async function writeNpmCommand({ path }: Home): Promise<void> {
+  Deno.writeTextFileSync(`${path}/quick.js`, QUICK);
+  Deno.writeTextFileSync(`${path}/drafty.js`, WHOLE);
+  const imports = formatProgramImports('import.meta.resolve("./")', CODE_CACHE_CHECK.condition);
+  await writeScript(`${path}/npm`, imports, DENO, CODE_CACHE_CHECK);
+}
+
 function setAge(path: string, hours: number): void {
   const time = new Date(Date.now() - hours * 3_600_000);
   utimesSync(path, time, time);
@@ -64,9 +72,7 @@ testOnProcesses(
   "the script and the npm command load the quick bundle only for a client command",
   async () => {
     using home = await Home.withCopy();
-    Deno.writeTextFileSync(`${home.path}/quick.js`, QUICK);
-    Deno.writeTextFileSync(`${home.path}/drafty.js`, WHOLE);
-    await writeScript(`${home.path}/npm`, formatProgramImports('import.meta.resolve("./")'), DENO);
+    await writeNpmCommand(home);
     const quick = ["status", "client putrnd", "--node 1 get serve", "lock l -- backup"];
     const whole = ["", "help get", "backup get", "serve --config status", "--node 1 --data db"];
     for (const program of ["./drafty", "./npm"]) {
@@ -77,6 +83,12 @@ testOnProcesses(
     }
   },
 );
+
+testOnProcesses("the npm command skips the quick bundle if Deno cannot keep a code cache", async () => {
+  using home = new Home();
+  await writeNpmCommand(home);
+  assertEquals(await home.run("DENO_DIR=/dev/null/cache ./npm get k"), RAN_WHOLE);
+});
 
 testOnProcesses("the script reuses its copy, which only the user can read and write", async () => {
   using home = await Home.withCopy();
@@ -153,7 +165,12 @@ testOnProcesses("each version runs its own copy, and deletes those that are no l
   setAge(copy, 47);
   const isKept = (path: string) => statSync(path, { throwIfNoEntry: false }) !== undefined;
   const runVersion = async (name: string) => {
-    await writeScript(`${home.path}/${name}`, WHOLE, DENO, QUICK.replace("quick", name));
+    await writeScript(
+      `${home.path}/${name}`,
+      WHOLE,
+      DENO,
+      await embedQuickBundle(QUICK.replace("quick", name)),
+    );
     assertEquals(await home.run(`./${name} get k`), { ...RAN_QUICK, stdout: `${name}\n` });
   };
   await runVersion("second");
@@ -171,7 +188,7 @@ testOnProcesses(
       `${home.path}/drafty`,
       WHOLE,
       DENO,
-      "await Deno.stdin.readable.pipeTo(Deno.stdout.writable); Deno.exit();",
+      await embedQuickBundle("await Deno.stdin.readable.pipeTo(Deno.stdout.writable); Deno.exit();"),
     );
     const inputs = ["a", "b", "c", "d"];
     const results = await Promise.all(inputs.map((input) => home.run(`printf ${input} | ./drafty put k`)));
@@ -182,7 +199,12 @@ testOnProcesses(
 testOnProcesses("the real quick bundle", async (t) => {
   using home = new Home();
   const [quickBundle, bundle] = await Promise.all([createQuickBundle(), createBundle()]);
-  await writeScript(`${home.path}/drafty`, `console.error("whole program");\n${bundle}`, DENO, quickBundle);
+  await writeScript(
+    `${home.path}/drafty`,
+    `console.error("whole program");\n${bundle}`,
+    DENO,
+    await embedQuickBundle(quickBundle),
+  );
   await writeScript(`${home.path}/plain`, bundle, DENO);
   Deno.writeTextFileSync(
     `${home.path}/cluster.toml`,
@@ -211,7 +233,12 @@ testOnProcesses("the real quick bundle", async (t) => {
   await t.step("runs a short command without the timers that make Deno load node:timers", async () => {
     const traps = ["setTimeout", "clearTimeout", "setInterval", "clearInterval"]
       .map((name) => `Object.defineProperty(globalThis, "${name}", { get: () => Deno.exit(99) });`);
-    await writeScript(`${home.path}/trapped`, WHOLE, DENO, traps.join("") + quickBundle);
+    await writeScript(
+      `${home.path}/trapped`,
+      WHOLE,
+      DENO,
+      await embedQuickBundle(traps.join("") + quickBundle),
+    );
     assertEquals(await home.run("./trapped put k v"), { code: 0, stdout: "OK\n", stderr: "" });
   });
 
