@@ -5,6 +5,8 @@
  */
 import { shellWord } from "./formats/shell_quoting.ts";
 import { withSlashes } from "../config/paths.ts";
+import { TESTED_DENO } from "../platform/deno_version.ts";
+import { IS_WINDOWS } from "../platform/operating_system.ts";
 
 /** The minimal permissions for demo nodes and the attached console. */
 const PERMISSIONS = [
@@ -16,20 +18,23 @@ const PERMISSIONS = [
 ];
 
 /**
- * The V8 flags that a node needs. Without the first three, V8 discards the optimized code of an idle
+ * The V8 flags that drafty runs with. Without the first three, V8 discards the optimized code of an idle
  * node, and the next burst of requests runs cold.
  *
  * The last bounds garbage. V8 sizes its heap for the host rather than the container, and on a large host lets
  * it grow to four times its live size between full collections. See `docs/operating/memory.md` for the
  * consequences.
+ *
+ * Every command uses all of them, because V8's code cache is valid for only one set of flags.
  */
-export const NODE_V8_FLAGS =
+export const V8_FLAGS =
   "--v8-flags=--no-memory-reducer,--retain-maps-for-n-gc=1000000,--no-flush-bytecode,--heap-growing-percent=30";
 /**
- * The V8 flags that drafty runs with: a node's, and one that enables the quick bundle's compile hint. Every
- * command uses all of them, because V8's code cache is valid for only one set of flags.
+ * Enables the quick bundle's compile hint. Deno refuses to start with a flag that its V8 lacks, and 2.9.5
+ * lacks this one. So the shell launcher adds it only for the tested version, and so does `selfCommand`.
  */
-export const V8_FLAGS = `${NODE_V8_FLAGS},--compile-hints-magic`;
+export const COMPILE_HINTS_FLAG = "--v8-flags=--compile-hints-magic";
+const HINT_FLAGS = Deno.version.deno === TESTED_DENO && !IS_WINDOWS ? [COMPILE_HINTS_FLAG] : [];
 
 export interface CommandLine {
   readonly program: string;
@@ -86,7 +91,7 @@ export function buildSelfCommand(
 ): CommandLine {
   if (runtime.isCompiled) return { program: runtime.execPath, args };
   const scriptFlags = isScript(new URL(runtime.mainModule).pathname)
-    ? ["--no-config", "--no-lock", V8_FLAGS, "--ext=js"]
+    ? ["--no-config", "--no-lock", V8_FLAGS, "--ext=js", ...HINT_FLAGS]
     : [];
   const run = ["run", "--quiet", "--no-prompt", ...PERMISSIONS, ...scriptFlags, runtime.mainModule];
   return { program: runtime.execPath, args: [...run, ...args] };

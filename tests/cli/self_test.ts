@@ -1,6 +1,7 @@
 import { assertEquals } from "@std/assert";
 import EMBEDDING_GUIDE from "../../docs/guides/embedding.md" with { type: "text" };
-import { buildSelfCommand, NODE_V8_FLAGS, V8_FLAGS } from "../../src/cli/self.ts";
+import { buildSelfCommand, COMPILE_HINTS_FLAG, V8_FLAGS } from "../../src/cli/self.ts";
+import { TESTED_DENO } from "../../src/platform/deno_version.ts";
 
 const PERMISSIONS = [
   "--allow-env=DRAFTY_TLS_CA,DRAFTY_TLS_CERT,DRAFTY_TLS_KEY,DRAFTY_TOKEN,DRAFTY_TOKEN_FILE",
@@ -42,10 +43,11 @@ Deno.test("buildSelfCommand() runs an extensionless script as JavaScript and ign
     "--no-lock",
     V8_FLAGS,
     "--ext=js",
+    ...Deno.version.deno === TESTED_DENO ? [COMPILE_HINTS_FLAG] : [],
     runtime.mainModule,
   ]);
 });
 
-Deno.test("the embedding guide gives the V8 flags that a node needs", () => {
-  assertEquals(EMBEDDING_GUIDE.match(/--v8-flags=[^`]+/)?.[0], NODE_V8_FLAGS);
+Deno.test("the embedding guide gives the V8 flags that the executable has", () => {
+  assertEquals(EMBEDDING_GUIDE.match(/--v8-flags=[^`]+/)?.[0], V8_FLAGS);
 });

@@ -5,6 +5,8 @@ import { createBundle, createQuickBundle, writeScript } from "../../../tools/bui
 import { CODE_CACHE_CHECK, embedQuickBundle, formatProgramImports } from "../../../tools/quick_bundle.ts";
 import { shellQuoted } from "../../../src/cli/formats/shell_quoting.ts";
 import { allocateAddresses, formatNodeTables } from "../../../src/cli/commands/demo/local_addresses.ts";
+import { COMPILE_HINTS_FLAG } from "../../../src/cli/self.ts";
+import { OLDEST_DENO, TESTED_DENO } from "../../../src/platform/deno_version.ts";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 
 const DENO = shellQuoted(Deno.execPath());
@@ -89,6 +91,20 @@ testOnProcesses("the npm command skips the quick bundle if Deno cannot keep a co
   await writeNpmCommand(home);
   assertEquals(await home.run("DENO_DIR=/dev/null/cache ./npm get k"), RAN_WHOLE);
 });
+
+testOnProcesses(
+  "the launcher enables compile hints only for the tested Deno, since others may refuse",
+  async () => {
+    using home = new Home();
+    await writeScript(`${home.path}/drafty`, WHOLE, "./stand-in");
+    for (const version of [OLDEST_DENO, TESTED_DENO, "2.99.0"]) {
+      const standIn = `#!/bin/sh\nif [ "$1" = -V ]; then echo deno ${version}; else echo "$@"; fi\n`;
+      Deno.writeTextFileSync(`${home.path}/stand-in`, standIn, { mode: 0o755 });
+      const { stdout } = await home.run("./drafty get k");
+      assertEquals(stdout.includes(COMPILE_HINTS_FLAG), version === TESTED_DENO, version);
+    }
+  },
+);
 
 testOnProcesses("the script reuses its copy, which only the user can read and write", async () => {
   using home = await Home.withCopy();
