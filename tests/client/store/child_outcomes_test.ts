@@ -14,7 +14,7 @@ function startRun(client: Client, month: string) {
 }
 
 /** Runs the parents with a handler that returns what `read` does. Returns their errors. */
-function runParents(client: Client, read = (job: Job) => job.getOutcomes([KEY])): unknown[] {
+function runParents(client: Client, read = ({ getOutcomes }: Job) => getOutcomes([KEY])): unknown[] {
   const errors: unknown[] = [];
   void client.queue("mail").listen(async (_, job) => getResult((await read(job))[0]), {
     onError: (error) => errors.push(error),

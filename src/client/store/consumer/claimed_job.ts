@@ -59,8 +59,10 @@ export class ClaimedJob<T> implements Job<T> {
     return toOptionalDate(this.#delivery.record.times?.enqueuedAtMs);
   }
 
-  getOutcomes<Child>(keys: readonly Key[], options?: CallOptions): Promise<OutcomeValue<Child>[]> {
-    return this.#readChildren(this.id, keys, options) as Promise<OutcomeValue<Child>[]>;
+  /** A getter, so that a handler can destructure it as it does `signal`. */
+  get getOutcomes(): Job<T>["getOutcomes"] {
+    return <Child>(keys: readonly Key[], options?: CallOptions) =>
+      this.#readChildren(this.id, keys, options) as Promise<OutcomeValue<Child>[]>;
   }
 
   get signal(): AbortSignal {
