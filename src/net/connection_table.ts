@@ -440,7 +440,7 @@ function findIdlest(group: Set<Connection>): Connection | undefined {
 }
 
 function addToGroup<Item>(groups: Map<string, Set<Item>>, key: string, item: Item): void {
-  groups.set(key, (groups.get(key) ?? new Set<Item>()).add(item));
+  groups.getOrInsertComputed(key, () => new Set()).add(item);
 }
 
 function removeFromGroup<Item>(groups: Map<string, Set<Item>>, key: string, item: Item): void {

@@ -292,8 +292,7 @@ export class Sessions {
   }
 
   #add(name: string, session: Session): Client {
-    let table = this.#tables.get(session.owner);
-    if (table === undefined) this.#tables.set(session.owner, table = new SessionTable());
+    const table = this.#tables.getOrInsertComputed(session.owner, () => new SessionTable());
     const client: Client = { name, table, session, older: undefined, newer: undefined };
     table.add(client);
     this.#clientCount++;

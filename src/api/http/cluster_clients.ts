@@ -23,12 +23,11 @@ export class ClusterClients {
   get(caller: HttpCaller): RpcClient {
     const { credentials, store: { closed } } = caller;
     closed.throwIfAborted();
-    const known = this.#clients.get(caller);
-    if (known !== undefined) return known;
-    const client = new RpcClient(this.getOptions(credentials));
-    this.#clients.set(caller, client);
-    closed.addEventListener("abort", () => client.close());
-    return client;
+    return this.#clients.getOrInsertComputed(caller, () => {
+      const client = new RpcClient(this.getOptions(credentials));
+      closed.addEventListener("abort", () => client.close());
+      return client;
+    });
   }
 
   /**

@@ -106,8 +106,7 @@ export class PageStream<Item> implements ResponseStream<Item> {
   }
 
   #joinBudget(): void {
-    const budget = budgets.get(this.#caller) ?? new ReadAheadBudget();
-    budgets.set(this.#caller, budget);
+    const budget = budgets.getOrInsertComputed(this.#caller, () => new ReadAheadBudget());
     this.#leaveBudget = budget.add(this.#queue);
     this.#queue.onResize = () => budget.update();
     this.#options?.onOpen?.(() => this.#queue.source?.reportProgress());

@@ -61,10 +61,8 @@ export class OutcomeWaits {
   }
 
   static of(calls: RpcCalls, database: string): OutcomeWaits {
-    const byDatabase = this.#byClient.get(calls) ?? new Map<string, OutcomeWaits>();
-    const waits = byDatabase.get(database) ?? new OutcomeWaits(calls, database);
-    this.#byClient.set(calls, byDatabase.set(database, waits));
-    return waits;
+    return this.#byClient.getOrInsertComputed(calls, () => new Map())
+      .getOrInsertComputed(database, () => new OutcomeWaits(calls, database));
   }
 
   async wait(

@@ -149,13 +149,11 @@ export class RetryReporter {
   }
 
   #startWait(channel: Channel): Wait {
-    let wait = this.#waits.get(channel);
-    if (wait === undefined) {
-      wait = { sinceMs: this.#context.platform.now(), checkCount: 0 };
-      this.#waits.set(channel, wait);
+    return this.#waits.getOrInsertComputed(channel, () => {
+      const wait = { sinceMs: this.#context.platform.now(), checkCount: 0 };
       this.#scheduleCheck(wait);
-    }
-    return wait;
+      return wait;
+    });
   }
 
   #scheduleCheck(wait: Wait): void {

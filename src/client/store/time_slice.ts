@@ -19,9 +19,7 @@ const slices = new WeakMap<ClientPlatform, TimeSlice>();
  * concurrent loops would block the timers for 500 ms.
  */
 export function getTimeSlice(platform: ClientPlatform): TimeSlice {
-  const slice = slices.get(platform) ?? new TimeSlice(platform);
-  slices.set(platform, slice);
-  return slice;
+  return slices.getOrInsertComputed(platform, () => new TimeSlice(platform));
 }
 
 export class TimeSlice {

@@ -167,8 +167,7 @@ export class ResumableWatch {
     this.#hasStarted = afterVersion > 0 && !watch.previous && !watch.minRevision;
     this.signal = signal;
     this.reporter = reporter;
-    this.#reconnector = reconnectors.get(calls.client) ?? new Reconnector(calls.platform);
-    reconnectors.set(calls.client, this.#reconnector);
+    this.#reconnector = reconnectors.getOrInsertComputed(calls.client, () => new Reconnector(calls.platform));
   }
 
   get timeSlice(): TimeSlice {

@@ -163,9 +163,7 @@ export class ClusterPoller implements Disposable {
 
   #pollAt(address: ServerAddress): Promise<NodeResult> {
     const name = formatServerAddress(address);
-    const node = this.#nodes.get(name) ?? new PolledNode(address, this.#options);
-    this.#nodes.set(name, node);
-    return node.poll();
+    return this.#nodes.getOrInsertComputed(name, () => new PolledNode(address, this.#options)).poll();
   }
 
   #record(results: readonly PollResult[]): ClusterReports {

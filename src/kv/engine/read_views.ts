@@ -282,9 +282,7 @@ class RecordMap<Item> {
   }
 
   set(record: number, item: Item): void {
-    const shard = this.#shards.get(record >>> SHARD_BITS) ?? new Map<number, Item>();
-    if (shard.size === 0) this.#shards.set(record >>> SHARD_BITS, shard);
-    shard.set(record, item);
+    this.#shards.getOrInsertComputed(record >>> SHARD_BITS, () => new Map()).set(record, item);
   }
 
   delete(record: number): void {

@@ -290,8 +290,7 @@ export class UndoLog {
    */
   #index(position: number, record: number, distance: number): void {
     const number = Math.floor(position / CHUNK_POSITIONS);
-    let chunk = this.#chunks.get(number);
-    if (chunk === undefined) this.#chunks.set(number, chunk = new Uint32Array(CHUNK_POSITIONS * WORDS));
+    const chunk = this.#chunks.getOrInsertComputed(number, () => new Uint32Array(CHUNK_POSITIONS * WORDS));
     const middle = this.#follow(position - distance, JUMP);
     const count = this.#word(position - distance, JUMP_COUNT);
     const target = count === this.#word(middle, JUMP_COUNT) ? this.#follow(middle, JUMP) : 0;

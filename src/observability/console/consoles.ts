@@ -129,9 +129,11 @@ export class Consoles<Connection extends object> {
 
   #touchSession(connection: Connection): Session {
     this.#detachIdleSessions();
-    const session = this.#sessions.get(connection) ?? new Session(() => this.#detachIdleSessions());
+    const session = this.#sessions.getOrInsertComputed(
+      connection,
+      () => new Session(() => this.#detachIdleSessions()),
+    );
     session.lastPollMs = this.#node.now();
-    this.#sessions.set(connection, session);
     this.#active.delete(session);
     this.#active.add(session);
     this.#node.messageLogger.listeners.add(session);

@@ -45,11 +45,10 @@ export class WallClocks {
   record(node: NodeId, wallMs: number, maxAgeMs: number): void {
     const { uptimeMs, runningMs } = this.#local;
     const reading = { wallMs, offsetMs: wallMs - uptimeMs, receivedMs: runningMs };
-    const readings = this.#readings.get(node) ?? [];
+    const readings = this.#readings.getOrInsert(node, []);
     while (readings.length > 0 && !this.#isValid(readings[0]!, maxAgeMs)) readings.shift();
     while (readings.length > 0 && supersedes(reading, readings.at(-1)!)) readings.pop();
     readings.push(reading);
-    this.#readings.set(node, readings);
   }
 
   /**

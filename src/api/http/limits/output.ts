@@ -68,8 +68,10 @@ export class Outputs {
 
   open(request: Recipient): Output {
     const share = this.pool.share(request.holder);
-    let queue = this.#queues.get(share);
-    if (queue === undefined) this.#queues.set(share, queue = new ResponseQueue(this.clock, this.pool, share));
+    const queue = this.#queues.getOrInsertComputed(
+      share,
+      () => new ResponseQueue(this.clock, this.pool, share),
+    );
     return new Output(request, queue);
   }
 
