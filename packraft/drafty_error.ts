@@ -40,6 +40,15 @@ export abstract class DraftyError extends Error {
 
 shareAcrossCopies({ DraftyError });
 
+/** The message of an error, also of another realm's, or the text of any other thrown value. */
+export function errorMessage(thrown: unknown): string {
+  try {
+    return String((thrown as Partial<Error> | undefined)?.message ?? thrown);
+  } catch {
+    return "an object"; // String() throws for one without a prototype
+  }
+}
+
 /**
  * Makes `instanceof` accept instances from another copy of this package. A web framework may bundle the
  * package once per route, while all routes share one client, whose errors then belong to the first route's

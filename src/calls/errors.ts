@@ -5,6 +5,7 @@
  */
 import {
   DraftyError,
+  errorMessage,
   type ErrorResponse,
   type Fault,
   printable,
@@ -494,8 +495,7 @@ export function clientClosed(): ClientClosedError {
  * OS error number. "Connection refused (os error 111)" becomes "connection refused".
  */
 export function formatCause(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
-  const plain = text.replace(/ \(os error \d+\)/, "").split("\n")[0] ?? "";
+  const plain = errorMessage(error).replace(/ \(os error \d+\)/, "").split("\n")[0] ?? "";
   return plain.charAt(0).toLowerCase() + plain.slice(1);
 }
 

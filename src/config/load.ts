@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../packraft/mod.ts";
 import { decodeTextFile } from "../text/mod.ts";
 import type { ClusterConfig } from "./cluster_config.ts";
 import { ConfigError } from "./errors.ts";
@@ -179,6 +180,6 @@ function decodeText(bytes: Uint8Array, source: string): string {
   try {
     return decodeTextFile(bytes);
   } catch (error) {
-    throw new ConfigError(source, (error as Error).message);
+    throw new ConfigError(source, errorMessage(error));
   }
 }

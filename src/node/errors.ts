@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError } from "../../packraft/mod.ts";
+import { DraftyError, errorMessage } from "../../packraft/mod.ts";
 
 export type NodeErrorCode = "nodeWithoutCluster" | "removed" | "connectionClosed" | "internal";
 
@@ -51,7 +51,6 @@ export class InternalError extends DraftyError {
   override readonly fault = "program";
 
   constructor(cause: unknown) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    super(`internal error, please report it: ${reason}`, { cause });
+    super(`internal error, please report it: ${errorMessage(cause)}`, { cause });
   }
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError } from "../../packraft/mod.ts";
+import { DraftyError, errorMessage } from "../../packraft/mod.ts";
 
 export type StateMachineErrorCode =
   | "brokenMachine"
@@ -28,7 +28,7 @@ export class StateMachineError extends DraftyError {
 
   /** @param cause the value that the state machine threw, if any */
   constructor(machine: string, problem: string, cause?: unknown, advice = DEFAULT_ADVICE) {
-    const thrown = cause === undefined ? "" : `: ${formatThrown(cause)}`;
+    const thrown = cause === undefined ? "" : `: ${errorMessage(cause)}`;
     super(`state machine "${machine}" ${problem}${thrown}. ${advice}`, { cause });
     this.machine = machine;
   }
@@ -117,13 +117,4 @@ export function describeType(value: unknown): string {
   if (!(value instanceof Promise)) return `a value of type ${typeof value}`;
   value.catch(() => {}); // an unhandled rejection would crash the process
   return "a promise";
-}
-
-/** Accepts any thrown value, not only an `Error`. */
-export function formatThrown(thrown: unknown): string {
-  try {
-    return String(thrown instanceof Error ? thrown.message : thrown);
-  } catch {
-    return describeType(thrown); // String() throws for an object without a prototype
-  }
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { decodeMembership } from "../../packraft/mod.ts";
+import { decodeMembership, errorMessage } from "../../packraft/mod.ts";
 import { type DiskState, type Entry, lastIndexAfter, lastIndexOf } from "../raft/mod.ts";
 import { checkDirectoryMode } from "./data_directory.ts";
 import { findChain } from "./wal/segment_chain.ts";
@@ -301,7 +301,7 @@ function* decodeRecords(reader: SegmentReader): Generator<InspectedRecord> {
         kind: "damaged",
         offset,
         bytes,
-        problem: error instanceof Error ? error.message : String(error),
+        problem: errorMessage(error),
       };
     }
   }

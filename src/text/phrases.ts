@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../packraft/mod.ts";
 
 /** "node 2", "nodes 2 and 3", "no node". */
 export function nodeList(nodes: readonly number[]): string {
@@ -31,6 +32,6 @@ export function formatCount(count: number, noun: string, plural = `${noun}s`): s
 }
 
 /** An error's message, without the OS error number, operation and path that Deno appends. */
-export function errorMessage(error: unknown): string {
-  return (error instanceof Error ? error.message : String(error)).replace(/ \(os error \d+\).*$/s, "");
+export function systemErrorMessage(error: unknown): string {
+  return errorMessage(error).replace(/ \(os error \d+\).*$/s, "");
 }

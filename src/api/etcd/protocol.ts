@@ -4,7 +4,7 @@
  * @module
  */
 import type { DescField, DescMessage, MessageShape } from "@bufbuild/protobuf";
-import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
+import { ByteArena, ByteWriter, errorMessage } from "../../../packraft/mod.ts";
 import { ByteParts, type Fields, type HttpResponse } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
 
@@ -162,7 +162,7 @@ export function decodeRequest<Schema extends DescMessage>(
   } catch (error) {
     if (error instanceof GrpcError) throw error;
     // Hide the message of a JSON syntax error: it quotes the surrounding text, which may contain a password.
-    const problem = error instanceof SyntaxError ? "malformed JSON" : (error as Error).message;
+    const problem = error instanceof SyntaxError ? "malformed JSON" : errorMessage(error);
     throw new GrpcError("InvalidArgument", `invalid ${schema.name}: ${problem}`);
   }
 }

@@ -18,6 +18,7 @@ import {
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import {
   type ByteWriter,
+  errorMessage,
   MAX_CHECKS,
   MAX_MUTATIONS,
   MAX_RANGES,
@@ -215,8 +216,7 @@ function decodeOrReject<Message>(name: string, decode: () => Message): Message {
   try {
     return decode();
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw badRequest(`request body is not a valid KV Connect ${name} message: ${reason}`);
+    throw badRequest(`request body is not a valid KV Connect ${name} message: ${errorMessage(error)}`);
   }
 }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError, type Fault } from "../../../packraft/mod.ts";
+import { DraftyError, errorMessage, type Fault } from "../../../packraft/mod.ts";
 import { ClientError } from "../../calls/mod.ts";
 import type { Share } from "../../runtime/mod.ts";
 
@@ -67,7 +67,7 @@ export function overloaded(share: Share): HttpError {
  */
 export function toHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error;
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   if (!(error instanceof ClientError)) {
     return new HttpError("internal", `outcome unknown, internal error, please report it: ${message}`);
   }

@@ -10,6 +10,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
+import { errorMessage } from "../../../packraft/mod.ts";
 import { formatSize } from "../../text/mod.ts";
 import {
   type CredentialPaths,
@@ -49,7 +50,7 @@ export async function tryHandshake(credentials: Credentials, paths: CredentialPa
   } catch (error) {
     throw new CredentialsError(
       `tls.cert ${paths.cert} and tls.ca ${paths.ca} fail a TLS handshake with themselves: ${
-        (error as Error).message
+        errorMessage(error)
       }`,
     );
   } finally {

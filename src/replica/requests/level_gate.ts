@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { ClientResponse } from "../../../packraft/mod.ts";
-import { formatThrown, type ReplicatedState } from "../../state_machine/mod.ts";
+import { type ClientResponse, errorMessage } from "../../../packraft/mod.ts";
+import type { ReplicatedState } from "../../state_machine/mod.ts";
 import { hasConflictingLevels, type NodeId, type RaftServer } from "../../raft/mod.ts";
 import {
   levelNotCommitted,
@@ -32,7 +32,7 @@ export function checkFeatureLevel(
     // Reject the command instead of crashing. It is not in the log yet, and a crash here would let any client
     // take down one leader after another.
     return stateMachineError(
-      `requiredLevel() of the state machine "${machine.name}" failed: ${formatThrown(error)}`,
+      `requiredLevel() of the state machine "${machine.name}" failed: ${errorMessage(error)}`,
     );
   }
   if (level <= 0) return undefined;

@@ -9,18 +9,14 @@ import {
   type ClientResponseOf,
   countPutBytes,
   createErrorResponse,
+  errorMessage,
   MAX_NODE_ID,
   MAX_PUT_BYTES_PER_MESSAGE,
   MAX_RESULT_BYTES,
   type PutManyRequest,
   type WriteBlock,
 } from "../../../packraft/mod.ts";
-import {
-  formatThrown,
-  type ReadFreshness,
-  type SessionFields,
-  type WriteResult,
-} from "../../state_machine/mod.ts";
+import { type ReadFreshness, type SessionFields, type WriteResult } from "../../state_machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Rejected } from "../../raft/mod.ts";
 import { nodeList } from "../../text/mod.ts";
 
@@ -349,7 +345,7 @@ export function shuttingDown(outcome: Outcome): ClientResponse {
 
 /** Reports an exception from the state machine as a bad request. */
 export function stateMachineError(problem: unknown): ClientResponse {
-  return error("badRequest", "notDone", 0, formatThrown(problem));
+  return error("badRequest", "notDone", 0, errorMessage(problem));
 }
 
 export function unwatchable(machine: string): ClientResponse {

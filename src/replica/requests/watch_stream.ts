@@ -7,10 +7,9 @@
  *
  * @module
  */
-import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
+import { type ClientResponse, type ClientResponseOf, errorMessage } from "../../../packraft/mod.ts";
 import {
   checkedLength,
-  formatThrown,
   MAX_PAGE_ITEMS,
   readEstimate,
   type ReplicatedState,
@@ -96,7 +95,7 @@ export class WatchStream {
     try {
       if (this.#failure === undefined) return this.#takeInto(events, maxBytes);
     } catch (error) {
-      this.#failure = formatThrown(error);
+      this.#failure = errorMessage(error);
       this.#hasEvents = true;
       // Deliver the events that preceded the failure first.
       if (events.length > 0) return { type: "SubscribeResponse", done: false, progressVersion: 0, events };

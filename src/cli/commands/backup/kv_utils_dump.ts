@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../../../packraft/mod.ts";
 import { encodeKvValue, encodeTupleKey, KvU64, type TupleKey } from "../../../client/mod.ts";
 import { UsageError } from "../../errors.ts";
 import { jsonExcerpt, type JsonObject } from "../../../formats/mod.ts";
@@ -49,7 +50,7 @@ export function parseKvUtilsEntry(
       version: hasVersion ? Number.parseInt(versionstamp.slice(0, 16), 16) : undefined,
     };
   } catch (error) {
-    throw new UsageError(`${location} is not a valid @deno/kv-utils entry: ${(error as Error).message}`);
+    throw new UsageError(`${location} is not a valid @deno/kv-utils entry: ${errorMessage(error)}`);
   }
 }
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../../../packraft/mod.ts";
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../../../client/mod.ts";
 import type { TlsConfig } from "../../../config/mod.ts";
 import { environmentVariable } from "../../environment.ts";
@@ -96,7 +97,7 @@ function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): string {
   try {
     text = readSmallTextFile(path);
   } catch (error) {
-    const reason = error instanceof Deno.errors.NotFound ? "no such file" : (error as Error).message;
+    const reason = error instanceof Deno.errors.NotFound ? "no such file" : errorMessage(error);
     throw badFile(`cannot read ${path}: ${reason}`);
   }
   if (new RegExp(`-----BEGIN [A-Z ]*${kind}-----`).test(text)) return text;

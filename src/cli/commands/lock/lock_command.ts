@@ -4,7 +4,7 @@
  * @module
  */
 import { type Lock, LockBusyError, type LockHolder } from "../../../client/mod.ts";
-import { errorMessage } from "../../../text/mod.ts";
+import { systemErrorMessage } from "../../../text/mod.ts";
 import { flag, option } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
@@ -189,7 +189,7 @@ async function runWhileHeld(
   signals.forwardTo((signal, isFromTerminal) => running.forward(signal, isFromTerminal));
   let termination: Promise<void> | undefined;
   const terminate = () => {
-    io.err(`drafty: ${errorMessage(held.signal.reason)}; terminating ${program}\n`);
+    io.err(`drafty: ${systemErrorMessage(held.signal.reason)}; terminating ${program}\n`);
     termination = running.terminate(graceMs);
   };
   if (held.signal.aborted) terminate();
@@ -236,7 +236,7 @@ function startGuard(cleanup: AsyncDisposableStack): ProcessGuard {
     return new ProcessGuard(new DescendantMarker(pipe));
   } catch (error) {
     throw new UsageError(
-      `cannot start the guard process: ${errorMessage(error)}; lock needs to run ${SHELL}`,
+      `cannot start the guard process: ${systemErrorMessage(error)}; lock needs to run ${SHELL}`,
     );
   }
 }
@@ -269,6 +269,8 @@ function start({ program, args }: CommandLine, token: string, guard: ProcessGuar
     });
   } catch (error) {
     void guard.dismiss();
-    throw new UsageError(`cannot run ${program}: ${errorMessage(error)}; specify an executable after --`);
+    throw new UsageError(
+      `cannot run ${program}: ${systemErrorMessage(error)}; specify an executable after --`,
+    );
   }
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../../../packraft/mod.ts";
 import { createSite, serveFile, type Site } from "../../../api/web/mod.ts";
 import { formatHost, isWildcardAddress } from "../../../config/mod.ts";
 import { type Arguments, flag, option } from "../../arguments.ts";
@@ -96,7 +97,7 @@ function listen(site: Site, hostname: string, port: number | undefined): Deno.Ht
     );
   } catch (error) {
     if (port === undefined && error instanceof Deno.errors.AddrInUse) return listen(site, hostname, 0);
-    const reason = error instanceof Error ? error.message : error;
+    const reason = errorMessage(error);
     throw new UsageError(
       `cannot listen on ${hostname} port ${port ?? DEFAULT_PORT}: ${reason}; change --bind or --port`,
     );
