@@ -74,29 +74,30 @@ function formatBlock(results: Results, name: string, path: string): string {
 /**
  * A table of the selected rows that have been measured.
  *
- * @param isSummary whether to add the means over every operation
+ * @param isSummary whether a sentence with the means over every operation follows it
  */
 function formatSelection(results: Results, selection: Selection, isSummary: boolean): string {
-  const means = isSummary && results.width ? listWidthMeans(results.width) : [];
-  const rows = [
-    ...means.map(({ keyCount, means }) => [
-      `Geometric mean of every operation, ${formatValue(keyCount, "")} keys`,
-      "–",
-      "etcd",
-      describeRatios(means, "ms"),
-    ]),
-    ...selection.flatMap(([label, system, [part, name, peer = "etcd"]]) => {
-      const row = findRow(results, part, name);
-      if (row?.runs.drafty === undefined) return [];
-      const [own, theirs] = ["drafty", peer].map((side) => formatValue(median(row, side), row.unit));
-      return [[label, `${own}`, `${system}: ${theirs}`, describeRatios(findRatios(row, peer), row.unit)]];
-    }),
-  ];
+  const rows = selection.flatMap(([label, system, [part, name, peer = "etcd"]]) => {
+    const row = findRow(results, part, name);
+    if (row?.runs.drafty === undefined) return [];
+    const [own, theirs] = ["drafty", peer].map((side) => formatValue(median(row, side), row.unit));
+    return [[label, `${own}`, `${system}: ${theirs}`, describeRatios(findRatios(row, peer), row.unit)]];
+  });
   const parts = selection.flatMap(([, , [part]]) => results[part] ?? []);
   return [
     formatTable(["Measurement", "drafty", "Compared with", "drafty is"], rows),
+    ...isSummary && results.width ? [describeWidthMeans(results.width)] : [],
     ...parts.some(({ errors }) => errors.length > 0) ? ["**Some measurements failed.**"] : [],
   ].join("\n\n");
+}
+
+/** A sentence with the geometric means over every operation, at both sizes. */
+function describeWidthMeans(part: PartResult): string {
+  const sizes = listWidthMeans(part).map(({ keyCount, means }) =>
+    `${describeRatios(means, "ms")} with ${formatValue(keyCount, "")} keys`
+  );
+  const intro = "Compared with etcd over all operations (as a geometric mean), drafty is";
+  return `${intro} ${sizes.join(", and ")}.`;
 }
 
 /** One stamp if the parts come from one build and host, and otherwise a list with an item for each. */

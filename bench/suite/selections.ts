@@ -12,7 +12,7 @@ export type Selection = readonly (readonly [label: string, system: string, cell:
 /** By the name of the block that shows them. */
 export const SELECTIONS: Readonly<Record<string, Selection>> = {
   "highlights": [
-    ["Time for a put, at 20 per second, with etcd's client", "etcd", ["everyday", "Put, warm nodes, p50"]],
+    ["Put on warm nodes, at 20 per second, with etcd's client", "etcd", ["everyday", "Put, warm nodes, p50"]],
     ["Puts per second, with 256 of etcd's clients", "etcd", ["etcd-api", "Put, 256 clients"]],
     ["Puts per second, with 256 of drafty's clients", "etcd", ["native", "Put, 256 clients"]],
     ["Round trips for a get across zones, with etcd's API", "etcd", [

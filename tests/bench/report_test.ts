@@ -94,8 +94,7 @@ Deno.test("the highlights have the range of the geometric mean for both sizes", 
     { name: "Get; CLI; 10 keys", unit: "ms", detail: true, runs: { drafty: [5, 6], etcd: [1, 1] } },
   ];
   const text = renderBlocks({ width: { ...PART, rows } }, "highlights");
-  assertStringIncludes(text, "1,000 keys | – | etcd | 2.0–4.0× slower");
-  assertStringIncludes(text, "10 keys | – | etcd | 5.0–6.0× slower");
+  assertStringIncludes(text, "2.0–4.0× slower with 1,000 keys, and 5.0–6.0× slower with 10 keys.");
 });
 
 Deno.test("a page leaves out a row that has a target but no measurement", () => {
