@@ -3,6 +3,7 @@ import { assert, assertEquals, assertMatch, assertObjectMatch, assertRejects } f
 import { createServer } from "node:http";
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
 import JOBS_GUIDE from "../../docs/guides/jobs.md" with { type: "text" };
+import REFERENCE from "../../docs/reference/client.md" with { type: "text" };
 import { connect, NonRetryableError, QuotaExceededError, RetryLaterError } from "../../src/client/mod.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/queue_guide.golden" with { type: "text" };
@@ -265,7 +266,7 @@ testOnProcesses("a full queue rejects only its enqueues, and a full store still 
   await enqueue();
 });
 
-testOnProcesses("the queue guide's repair makes only the jobs due that are too far ahead", async () => {
+testOnProcesses("the reference's repair makes only the jobs due that are too far ahead", async () => {
   await using cluster = new HttpCluster(1);
   await cluster.start(1);
   await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
@@ -274,7 +275,7 @@ testOnProcesses("the queue guide's repair makes only the jobs due that are too f
   // More than one page of the list, which changes while it is read.
   await Promise.all(Array.from({ length: 1_200 }, () => enqueue(365 * 86_400_000)));
   await enqueue(3_600_000);
-  const body = /```ts ignore\n([^]*?)```/.exec(GUIDE.split("### After the clocks were ahead")[1]!)![1];
+  const body = /```ts ignore\n([^]*?)```/.exec(REFERENCE.split("### Delays")[1]!)![1];
   const source = `export default async (mail) => { ${body} }`;
   const { default: repair } = await import(`data:application/typescript,${encodeURIComponent(source)}`);
   await repair(mail);

@@ -140,7 +140,7 @@ testOnProcesses("the program refunds an order, and exits", async () => {
 Deno.test("the guide shows the example's own code", () => {
   const guide = Deno.readTextFileSync(new URL("../../docs/guides/jobs.md", import.meta.url));
   const unindent = (text: string) => text.replaceAll(/^ +/gm, "");
-  for (const pattern of [/^const \{ ok \} = [^`]+/m, /^const first = [^`]+/m]) {
+  for (const pattern of [/^const \{ ok \} = [^`]+/m, /^export function settleOrders[^]+?^\}/m]) {
     const excerpt = pattern.exec(guide)?.[0] ?? `no ${pattern}`;
     assertStringIncludes(unindent(Deno.readTextFileSync(EXAMPLE)), unindent(excerpt));
   }
