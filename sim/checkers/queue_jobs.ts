@@ -36,14 +36,8 @@ import {
   STORE_QUERIES,
   SUSPECT_LAPSES,
 } from "../../packraft/mod.ts";
-import type { MessageRecord } from "../../src/calls/mod.ts";
-import {
-  formatMessageId,
-  isSameId,
-  QueueKeys,
-  type QueueState,
-  toQueueState,
-} from "../../src/encodings/mod.ts";
+import type { JobRecord } from "../../src/calls/mod.ts";
+import { formatJobId, isSameId, QueueKeys, type QueueState, toQueueState } from "../../src/encodings/mod.ts";
 import type { Store } from "../../src/kv/mod.ts";
 import type { InvariantName } from "./invariants.ts";
 import { Violation } from "./violation.ts";
@@ -503,7 +497,7 @@ const NEW_JOB = {
 /** Returns a copy of an enqueue's outcome, with the key that it names for the job `id`. */
 function resolveOutcome(outcome: OutcomeKey | undefined, id: MessageId): OutcomeKey | undefined {
   if (outcome === undefined) return undefined;
-  const suffix = outcome.isPrefix ? formatMessageId(id) : "";
+  const suffix = outcome.isPrefix ? formatJobId(id) : "";
   return { key: Uint8Array.of(...outcome.key, ...encoder.encode(suffix)), ttlMs: outcome.ttlMs };
 }
 
@@ -552,7 +546,7 @@ function decodeStored({ key, value }: KeyValue): Stored {
 }
 
 /** Decodes the value under which the store keeps a job. */
-export function decodeRecord(value: Uint8Array): Omit<MessageRecord, "key" | "id"> {
+export function decodeRecord(value: Uint8Array): Omit<JobRecord, "key" | "id"> {
   const reader = new ByteReader(value);
   return {
     deliveries: DELIVERIES.read(reader),

@@ -5,14 +5,14 @@
  * @module
  */
 import { type Atomic, LEVEL, type OutcomeKey } from "../../packraft/mod.ts";
-import { formatMessageId } from "../../src/encodings/mod.ts";
+import { formatJobId } from "../../src/encodings/mod.ts";
 import type { Store } from "../../src/kv/mod.ts";
 import { CHECKED_KEYS, CHECKED_QUEUE, formatId, type Job, type JobsModel } from "./queue_jobs.ts";
 import type { SweepsModel } from "./queue_sweeps.ts";
 
 const decoder = new TextDecoder();
 /** The `firstId` of an outcome whose hand-overs were not recorded. It is before every job's id. */
-const UNKNOWN_FIRST_ID = formatMessageId({ version: 0, position: 0 });
+const UNKNOWN_FIRST_ID = formatJobId({ version: 0, position: 0 });
 /** Formats a Unix time with the digits of ISO 8601. Some of the playground's browsers lack `Temporal`. */
 const UTC_TIME = new Intl.DateTimeFormat("sv-SE", {
   timeZone: "UTC",
@@ -60,7 +60,7 @@ export class OutcomesModel {
       const old = this.#outcomes.get(name);
       const isHandOver = old !== undefined && completed.includes(old.job);
       if (isHandOver) this.counts.handOvers++;
-      const firstId = isHandOver ? old.firstId ?? formatMessageId(old.job.id) : undefined;
+      const firstId = isHandOver ? old.firstId ?? formatJobId(old.job.id) : undefined;
       this.#outcomes.set(name, {
         ...job.outcome,
         job,
@@ -138,7 +138,7 @@ export class OutcomesModel {
     const hasDetails = this.#jobs.featureLevel >= LEVEL.outcomeDetails;
     const endedAt = hasDetails && state !== "pending" ? UTC_TIME.format(store.time.timeMs) : undefined;
     const error = hasDetails && state === "failed" ? job.reportedError : undefined;
-    return actual.state === state && actual.id === formatMessageId(job.id) &&
+    return actual.state === state && actual.id === formatJobId(job.id) &&
       (JSON.stringify(actual.result) ?? "") === (job.result ?? "") &&
       actual.firstId === (hasDetails ? firstId : undefined) &&
       actual.queue === (hasDetails ? CHECKED_QUEUE : undefined) &&

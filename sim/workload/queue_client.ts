@@ -29,7 +29,7 @@ import {
   encodePayload,
   type EnqueueOptions,
 } from "../../src/calls/mod.ts";
-import { formatMessageId, QUEUE_STATES, QueueKeys } from "../../src/encodings/mod.ts";
+import { formatJobId, QUEUE_STATES, QueueKeys } from "../../src/encodings/mod.ts";
 import { CHECKED_QUEUE, decodeRecord } from "../checkers/queue_jobs.ts";
 import type { EventQueue, Random } from "../platform/mod.ts";
 import type { SimClient } from "./client.ts";
@@ -424,7 +424,7 @@ export class QueueClient {
     this.#ids = [id, ...this.#ids.slice(0, 3)];
     this.#checksums.set(id, computePayloadChecksum(message));
     if (outcome === undefined) return;
-    const key = decoder.decode(outcome.key) + (outcome.isPrefix ? formatMessageId(id) : "");
+    const key = decoder.decode(outcome.key) + (outcome.isPrefix ? formatJobId(id) : "");
     this.#outcomeKeys = [key, ...this.#outcomeKeys.slice(0, 2)];
   }
 }

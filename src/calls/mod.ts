@@ -141,14 +141,14 @@ export {
   checkedQueueState,
   createQueueCalls,
   describeDetails,
-  describeMessage,
+  describeJob,
   type Enqueued,
   formatChecksum,
-  type FoundMessage,
-  type MessageRecord,
+  type FoundJob,
+  type JobRecord,
   MIN_CLAIM_TTL_MS,
   parseChecksum,
-  parseMessageId,
+  parseJobId,
   QueueCalls,
   type QueueCommandResult,
   type QueueStats,
@@ -227,4 +227,4 @@ export {
   type WriteOptions,
 } from "./validation.ts";
 export * from "./inventory.ts";
-export { formatMessageId } from "../encodings/mod.ts";
+export { formatJobId } from "../encodings/mod.ts";

@@ -11,7 +11,7 @@ import {
   type Mutation,
   type Transaction,
 } from "../../packraft/mod.ts";
-import { formatMessageId } from "../encodings/mod.ts";
+import { formatJobId } from "../encodings/mod.ts";
 
 export type FormatBytes = (bytes: Uint8Array) => string;
 
@@ -21,7 +21,7 @@ export function formatAtomic(
 ): string {
   const conditions = [
     ...fences.map(({ name, fencingToken }) => `lock ${format(name)} is held with token ${fencingToken}`),
-    ...claims.map(({ id, claim }) => `job ${formatMessageId(id)} has claim ${claim}`),
+    ...claims.map(({ id, claim }) => `job ${formatJobId(id)} has claim ${claim}`),
     ...checks.map(({ key, version }: Check) =>
       version === 0 ? `${format(key)} does not exist` : `${format(key)} has version ${version}`
     ),
@@ -29,7 +29,7 @@ export function formatAtomic(
   const condition = conditions.length === 0 ? "" : `if ${conditions.join(" and ")}: `;
   const actions = [
     ...mutations.map((mutation) => formatMutation(mutation, format)),
-    ...claims.filter(({ completes }) => completes).map(({ id }) => `complete job ${formatMessageId(id)}`),
+    ...claims.filter(({ completes }) => completes).map(({ id }) => `complete job ${formatJobId(id)}`),
   ];
   return `${condition}${actions.length === 0 ? "nothing" : actions.join("; ")}`;
 }

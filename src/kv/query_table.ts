@@ -14,7 +14,7 @@ import {
 } from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
 import { coversTransaction, type KeyAccess } from "./key_access.ts";
-import { listMessages, listScopeMessages, queryMessage } from "./queues/reads.ts";
+import { listJobs, listScopeJobs, queryJob } from "./queues/reads.ts";
 import { listGroups, listTenants, querySettings, queryStats, queryTenant } from "./queues/reports.ts";
 import { listDatabases, listLeases, queryIfSmall, queryMany, queryRanges } from "./reads.ts";
 import type { KeyValueState } from "./state.ts";
@@ -70,16 +70,16 @@ const QUERIES: { readonly [Name in keyof StoreQueries]: Row<StoreQueries[Name]> 
   },
   keyHistory: { role: "read", keys: ({ key }, may) => may.key(key), run: listKeyHistory },
   transaction: { role: "read", keys: coversTransaction, run: queryTransaction },
-  queueMessage: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryMessage },
-  queueMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listMessages },
+  queueMessage: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryJob },
+  queueMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listJobs },
   queueStats: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryStats },
   queueSettings: { role: "read", keys: ({ queue }, may) => may.key(queue), run: querySettings },
   queueGroups: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listGroups },
-  groupMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listScopeMessages },
+  groupMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listScopeJobs },
   queueTenants: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listTenants },
   tenantStats: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryTenant },
   tenantGroups: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listGroups },
-  tenantMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listScopeMessages },
+  tenantMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listScopeJobs },
   aliasedLeases: {
     role: "read",
     keys: (query, may) => query.alias === 0n ? may.allKeys() : may.anyKey() && query.ranges.every(may.range),

@@ -41,7 +41,7 @@ export const DONE = encodeResult({});
 /** The result of an unknown or malformed command, which has no effect. */
 export const INVALID_COMMAND = encodeRejection("invalidCommand");
 /** The result of a purge that has made due messages ready instead. */
-export const DUE_MESSAGES = encodeResult({ status: "rejected", rejection: "dueMessages" });
+export const DUE_JOBS = encodeResult({ status: "rejected", rejection: "dueMessages" });
 
 export function encodeResult(
   result: Partial<AtomicResult>,

@@ -18,7 +18,7 @@ export type * from "./etcd/requests.ts";
 export { FlatTransaction } from "./etcd/transaction.ts";
 export { type WatchMessage, WatchSession } from "./etcd/watch_session.ts";
 export { ReplicaReader, REQUEST_TIMEOUT_MS } from "./replica_reader.ts";
-export { claimMessage } from "./queue_claims.ts";
+export { claimJob } from "./queue_claims.ts";
 export type { QueryPages } from "./query_pages.ts";
 export { type ResponsePermit, SMALL_RESPONSE_BYTES, StoreService } from "./store_service.ts";
 export { EventCache, type StoreWatch, type WatchEncoder } from "./store_watch.ts";

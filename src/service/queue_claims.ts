@@ -12,7 +12,7 @@ import { untilAborted } from "./requests/mod.ts";
  * Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before
  * `ended`.
  */
-export async function claimMessage(
+export async function claimJob(
   store: StoreService,
   queue: QueueCalls,
   { ttlMs, waitMs }: { readonly ttlMs: number; readonly waitMs: number },
@@ -39,7 +39,7 @@ export async function claimMessage(
       if (count === 0) {
         // A claim gives up after it has passed many turns that a new limit has ended.
         if (!hasReady && !hasSuspects) {
-          await waitForMessage(store, queue.createWatch(consumer, version), signal);
+          await waitForJob(store, queue.createWatch(consumer, version), signal);
         }
       } else if (!ended.aborted) return version;
       else {
@@ -58,7 +58,7 @@ export async function claimMessage(
   }
 }
 
-async function waitForMessage(store: StoreService, watch: Watch, signal: AbortSignal): Promise<void> {
+async function waitForJob(store: StoreService, watch: Watch, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
   const cursor = store.watch(watch, { finish: (changeCount) => changeCount > 0 || undefined });
   const close = () => cursor.close();

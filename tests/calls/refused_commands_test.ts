@@ -3,14 +3,14 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { type ClientRequest, STORE_COMMANDS } from "../../packraft/mod.ts";
 import { createQueueCalls } from "../../src/calls/mod.ts";
 import { FailedPreconditionError, ForbiddenError, RequestError, RpcCalls } from "../../src/client/mod.ts";
-import { DUE_MESSAGES } from "../../src/kv/results.ts";
+import { DUE_JOBS } from "../../src/kv/results.ts";
 import { unknownCommand } from "../../src/replica/requests/responses.ts";
 import { createRejection } from "../../src/service/requests/mod.ts";
 import { virtualTest } from "../support/client/virtual_store.ts";
 import { FakeNode } from "../support/service/fake_node.ts";
 
 const UNKNOWN = unknownCommand("drafty", new Uint8Array());
-const NOT_YET = { type: "SubmitResponse", index: 1, result: DUE_MESSAGES } as const;
+const NOT_YET = { type: "SubmitResponse", index: 1, result: DUE_JOBS } as const;
 
 virtualTest("only the reason of an error says that the nodes are too old", async (client, _, store) => {
   const call = () => client.queue().tenant("a").pause();

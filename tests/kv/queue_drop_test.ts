@@ -9,7 +9,7 @@ import {
 } from "../../src/calls/mod.ts";
 import {
   encodeTupleKey,
-  formatMessageId,
+  formatJobId,
   queueKeyPrefix,
   QueueKeys,
   type QueuePart,
@@ -133,7 +133,7 @@ async function addEveryKind(store: Store): Promise<void> {
   await store.submit("purge", { database: "shop", queue: busy.keys.queue, tenant, group, state: "any" });
   // More jobs wait for this child than one command releases.
   const children = await store.addFlow("shop", "child", 150);
-  await children.changeOne("delete", formatMessageId((await Array.fromAsync(children.list("ready")))[0]!.id));
+  await children.changeOne("delete", formatJobId((await Array.fromAsync(children.list("ready")))[0]!.id));
 }
 
 Deno.test("dropping a database deletes every kind of key of its queues, and none of another's", async () => {

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { MAX_LAPSES, SUSPECT_LAPSES } from "../../packraft/mod.ts";
 import { encodeConfiguration, type EnqueueOptions } from "../../src/calls/mod.ts";
-import { formatMessageId } from "../../src/encodings/mod.ts";
+import { formatJobId } from "../../src/encodings/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { type ClaimedJob, DirectQueue } from "../support/kv/direct_queue.ts";
 
@@ -81,7 +81,7 @@ for (const options of PLACES) {
     store.pass(100);
     await lapsing.settle("releaseToFront");
     const { record } = await store.startSuspect();
-    assertEquals([formatMessageId(record.id), record.deliveries.attempts], [id, LAST_LAPSE]);
+    assertEquals([formatJobId(record.id), record.deliveries.attempts], [id, LAST_LAPSE]);
   });
 }
 

@@ -11,7 +11,7 @@ import {
   decodeControls,
   encodeConfiguration,
   encodeTenantConfiguration,
-  formatMessageId,
+  formatJobId,
   type JobStats,
   type JobWait,
   type QueueSettings,
@@ -82,9 +82,9 @@ class Run {
       ) {
         const { tenant, group } = decodeControls(controls);
         const isSuspect = deliveries.lapsedClaims.length >= SUSPECT_LAPSES;
-        if (isSuspect) this.#suspectIds.add(formatMessageId(id));
+        if (isSuspect) this.#suspectIds.add(formatJobId(id));
         jobs.push({
-          id: formatMessageId(id),
+          id: formatJobId(id),
           key: key.toHex(),
           state,
           tenant,
@@ -188,7 +188,7 @@ class Run {
     const name = this.#pick(
       [...Object.keys(actions), "purge"].filter((name) => !isOld || !NEW_ACTIONS.includes(name)),
     );
-    const firstNewId = formatMessageId({ version: store.index + 1, position: 0 });
+    const firstNewId = formatJobId({ version: store.index + 1, position: 0 });
     let survivors = this.#jobs;
     if (name === "purge") {
       const state = this.#pick([...QUEUE_STATES, "ready", "any"] as const);
@@ -290,7 +290,7 @@ class Run {
       const claim = { limit: this.#pick([1, 50]), ttlMs: 60_000, acceptsSuspect: this.#pick([true, false]) };
       const { version, suspects, hasReady, hasSuspects } = await queue.consume(claim);
       for (const { id } of await queue.readClaimed(version)) {
-        claimed.set(formatMessageId(id), suspects.length > 0);
+        claimed.set(formatJobId(id), suspects.length > 0);
       }
       hasMore = hasReady || hasSuspects;
     }
@@ -388,7 +388,7 @@ class Run {
     const claimed = await store.claim(limit, this.#pick([15, 10_000]), acceptsSuspect);
     this.#held = [...this.#held.slice(-5), ...claimed];
     if (limit === 1 && claimed[0] !== undefined) {
-      const job = this.#jobs.find(({ id }) => id === formatMessageId(claimed[0]!.record.id));
+      const job = this.#jobs.find(({ id }) => id === formatJobId(claimed[0]!.record.id));
       assert(job && canStart(job, this.#jobs, held), `started ${JSON.stringify(job)}`);
     }
     if (claimed.length > 0 || store.hasSweep || this.featureLevel < LEVEL.suspectBypass) return;

@@ -10,7 +10,7 @@ import {
   QUEUE_DATABASE,
   QUEUE_MESSAGE,
 } from "../../packraft/mod.ts";
-import { createEnqueue, createQueueCalls, describeMessage, QuotaExceededError } from "../../src/calls/mod.ts";
+import { createEnqueue, createQueueCalls, describeJob, QuotaExceededError } from "../../src/calls/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { DirectQueue, textPayload } from "../support/kv/direct_queue.ts";
 
@@ -22,7 +22,7 @@ class Store extends DirectQueue {
   /** A job's state, `enqueuedAt` and `time`. */
   async readTimes(id: string): Promise<unknown[]> {
     const { state, record } = (await this.queue.find(id))!;
-    const { enqueuedAt, time } = describeMessage(state, record);
+    const { enqueuedAt, time } = describeJob(state, record);
     return [state, enqueuedAt?.getTime(), time?.getTime()];
   }
 

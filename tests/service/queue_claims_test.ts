@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import type { ClaimUpdate } from "../../packraft/mod.ts";
 import type { QueueCalls } from "../../src/calls/mod.ts";
-import { claimMessage, type StoreService } from "../../src/service/mod.ts";
+import { claimJob, type StoreService } from "../../src/service/mod.ts";
 
 const platform = { now: () => 0, random: () => 0.5, after: () => () => {} };
 const store = { reader: { platform } } as unknown as StoreService;
@@ -15,7 +15,7 @@ Deno.test("a poll is listed as idle for its whole wait, so that a late job does 
     },
   } as QueueCalls;
   assertEquals(
-    await claimMessage(store, queue, { ttlMs: 1_000, waitMs: 20_000 }, new AbortController().signal),
+    await claimJob(store, queue, { ttlMs: 1_000, waitMs: 20_000 }, new AbortController().signal),
     7,
   );
 });
@@ -32,6 +32,6 @@ Deno.test("a message that was claimed for a worker that has gone returns to the 
     readClaimed: () => [{ id }],
     update: (update: ClaimUpdate) => updates.push(update),
   } as unknown as QueueCalls;
-  assertEquals(await claimMessage(store, queue, { ttlMs: 1_000, waitMs: 0 }, gone.signal), undefined);
+  assertEquals(await claimJob(store, queue, { ttlMs: 1_000, waitMs: 0 }, gone.signal), undefined);
   assertEquals(updates, [{ action: "releaseToFront", id, claim: 7, error: "" }]);
 });

@@ -22,7 +22,7 @@ import type {
   KvListSelector,
 } from "./types.ts";
 import { watchEntries } from "./watch_stream.ts";
-import { QueueConsumer } from "../store/consumer/consumer.ts";
+import { QueueWorker } from "../store/worker/worker.ts";
 import { runAs } from "../operation_names.ts";
 import { type ConnectionStatus } from "../store/retry_reporter.ts";
 
@@ -212,7 +212,7 @@ export class Kv implements Disposable {
     if (this.#calls.closed.aborted) throw new Error("Queue already closed");
     // Check the handler now, or every message would be delivered to it and fail.
     if (typeof handler !== "function") throw new TypeError("listenQueue(): handler must be a function");
-    const consumer = new QueueConsumer(
+    const consumer = new QueueWorker(
       createQueueCalls(this.#calls, this.#database, DEFAULT_QUEUE),
       ({ value, encoding }) => decodeValue(value, encoding),
       (value) => handler(value),

@@ -100,7 +100,7 @@ function explainLeader(view: ClusterView, leader: NodeReport): string[] {
     ...explainTransfer(leader),
     ...explainQuota(leader),
     ...explainFullQueue(leader),
-    ...explainFailedMessages(leader),
+    ...explainFailedJobs(leader),
     ...explainHeldQueues(leader),
     ...explainHeldTenants(leader),
     ...explainDisks(view.reports),
@@ -160,7 +160,7 @@ export function explainFullQueue(
   ];
 }
 
-function explainFailedMessages({ failedMessages = 0 }: NodeReport): string[] {
+function explainFailedJobs({ failedMessages = 0 }: NodeReport): string[] {
   if (failedMessages === 0) return [];
   const jobs = formatCount(failedMessages, "job has", "jobs have");
   return [`${jobs} failed: drafty queue stats shows where, and drafty queue list shows why`];

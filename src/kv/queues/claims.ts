@@ -30,7 +30,7 @@ export function findCompletions({ claims = [] }: Atomic, keys: QueueKeys): JobCl
 }
 
 /** Acknowledges the messages that a transaction completes. None of its claims is lost. */
-export function completeMessages(state: State, { database, claims = [] }: Atomic): void {
+export function completeJobs(state: State, { database, claims = [] }: Atomic): void {
   for (const claim of claims) {
     if (!claim.completes) continue;
     const queues = openQueues(state);

@@ -6,7 +6,7 @@
  * @module
  */
 import { type ClaimUpdate, LEVEL } from "../../../packraft/mod.ts";
-import type { MessageLocation } from "../../encodings/mod.ts";
+import type { JobLocation } from "../../encodings/mod.ts";
 import type { StoredQueue } from "./stored_queue.ts";
 
 /** A consumer's update, or a transaction that completes the message or is fenced by its claim. */
@@ -20,7 +20,7 @@ type ClaimUse = ClaimUpdate["action"] | "complete" | "fence";
  */
 export function acceptsLapsedClaim(
   queue: StoredQueue,
-  location: MessageLocation,
+  location: JobLocation,
   claim: number,
   use: ClaimUse,
 ): boolean {
@@ -39,7 +39,7 @@ export function acceptsLapsedClaim(
  * the consumer that reported it, or a reader of its outcome or dead letters. It leaves a message that has
  * failed by its lapses, and has neither of those.
  */
-export function hasFailedForGood(queue: StoredQueue, location: MessageLocation): boolean {
+export function hasFailedForGood(queue: StoredQueue, location: JobLocation): boolean {
   if (location.section !== "failed" || queue.entries.featureLevel < LEVEL.finalFailures) return false;
   const hasFailedByLapses = queue.readDeliveries(location).lateClaim !== 0;
   return !hasFailedByLapses || queue.readControls(location)?.outcome !== undefined ||

@@ -11,7 +11,7 @@
 import { bytes, MAX_KEY_BYTES, record, type TypeOf, varint } from "../../../packraft/mod.ts";
 import { QUEUE_STATES, type QueueState } from "../../encodings/mod.ts";
 import type { QueueEntries } from "./entries.ts";
-import { NO_MESSAGES, STATE_COUNTS, type StateCounts } from "./records.ts";
+import { NO_JOBS, STATE_COUNTS, type StateCounts } from "./records.ts";
 
 /**
  * The value of a "purge" key: for each state, the version of the last purge whose messages may remain, or 0.
@@ -53,9 +53,9 @@ export class Purges {
 
   /** The numbers of purged messages that still use space. */
   get counts(): Readonly<StateCounts> {
-    if (!this.hasAny) return NO_MESSAGES;
+    if (!this.hasAny) return NO_JOBS;
     const entries = this.#entries;
-    return this.#counts ??= entries.read(entries.keys.single("purged"), STATE_COUNTS) ?? NO_MESSAGES;
+    return this.#counts ??= entries.read(entries.keys.single("purged"), STATE_COUNTS) ?? NO_JOBS;
   }
 
   /** The version up to which all messages of a scope that are in this state are purged, or 0. */
@@ -80,7 +80,7 @@ export class Purges {
   add({ tenant, group }: Scope, counts: Readonly<StateCounts>): void {
     const entries = this.#entries;
     const key = entries.keys.purge(tenant, group);
-    const progress = { ...entries.read(key, PURGE_PROGRESS) ?? NO_MESSAGES, start: EMPTY };
+    const progress = { ...entries.read(key, PURGE_PROGRESS) ?? NO_JOBS, start: EMPTY };
     const totals = { ...this.counts };
     for (const state of QUEUE_STATES) {
       if (counts[state] > 0) progress[state] = entries.now.index;

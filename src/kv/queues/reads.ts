@@ -43,22 +43,22 @@ export function findStoredQueue(state: State, keys: QueueKeys): StoredQueue | un
  * one query because a message's key changes with each state, so a client that read the index and then the
  * message could miss the message.
  */
-export function queryMessage(query: MessageQuery, getState: () => State): Iterable<Uint8Array> {
-  const results = findMessage(getState(), query);
+export function queryJob(query: MessageQuery, getState: () => State): Iterable<Uint8Array> {
+  const results = findJob(getState(), query);
   const isSmall = results.reduce((sum, { length }) => sum + length, 0) <= MAX_SMALL_RESPONSE_BYTES;
-  return isSmall ? results.map((result) => result.slice()) : queryLargeMessage(query, getState);
+  return isSmall ? results.map((result) => result.slice()) : queryLargeJob(query, getState);
 }
 
 /**
  * Looks up a large queue message lazily, so that nothing is copied until the node has memory for the
  * response.
  */
-function* queryLargeMessage(query: MessageQuery, getState: () => State): Generator<Uint8Array> {
-  yield* findMessage(getState(), query).map((result) => result.slice());
+function* queryLargeJob(query: MessageQuery, getState: () => State): Generator<Uint8Array> {
+  yield* findJob(getState(), query).map((result) => result.slice());
 }
 
 /** The results of a `queueMessage` query, valid until the next write. */
-function findMessage(state: State, { database, queue, id }: MessageQuery): Uint8Array[] {
+function findJob(state: State, { database, queue, id }: MessageQuery): Uint8Array[] {
   const stored = findStoredQueue(state, new QueueKeys(database, queue));
   const location = stored?.find(id);
   if (!stored || !location) return [];
@@ -84,7 +84,7 @@ export function readSmallClaim({ databases }: State, keys: QueueKeys, claim: num
  *
  * The page comes from a read view, so it ends however fast producers add messages.
  */
-export function* listMessages(listing: MessageListing, getState: () => State): Generator<Uint8Array> {
+export function* listJobs(listing: MessageListing, getState: () => State): Generator<Uint8Array> {
   const { database, queue, state, limit, upToVersion } = listing;
   const keys = new QueueKeys(database, queue);
   const purges = findStoredQueue(getState(), keys)?.purges;
@@ -129,7 +129,7 @@ function scanState(
   const moveKey = (key: Uint8Array, section: "ordinary" | "subqueued") => {
     const location = keys.parseLocation(key);
     const isMerged = location?.section === "ordinary" || location?.section === "subqueued";
-    return isMerged ? keys.message({ ...location, section }) : key;
+    return isMerged ? keys.job({ ...location, section }) : key;
   };
   const others = { from: keys.range("ready").from, before: keys.range("ordinary").before };
   return mergeScans(
@@ -170,8 +170,8 @@ function* mergeScans(
   }
 }
 
-/** Like {@linkcode listMessages} for one tenant, or for one group in the group's order. */
-export function* listScopeMessages(
+/** Like {@linkcode listJobs} for one tenant, or for one group in the group's order. */
+export function* listScopeJobs(
   listing: GroupListing | TenantListing,
   getState: () => State,
 ): Generator<Uint8Array> {

@@ -14,7 +14,7 @@
  * @module
  */
 import { ISOLATION_MS, isOnLastLapse, LEVEL, MESSAGE_ID, type MessageId } from "../../../packraft/mod.ts";
-import { type MessageLocation, toQueueState } from "../../encodings/mod.ts";
+import { type JobLocation, toQueueState } from "../../encodings/mod.ts";
 import type { StoredQueue } from "./stored_queue.ts";
 import type { QueueSummary } from "./usage/totals.ts";
 
@@ -41,7 +41,7 @@ export function writePrecedence({ entries, keys }: StoredQueue, precedence: Prec
 }
 
 /** Finds a job that was returned to run alone, if it still must, and its group and tenant let it start. */
-export function findReturned(queue: StoredQueue, id: MessageId): MessageLocation | undefined {
+export function findReturned(queue: StoredQueue, id: MessageId): JobLocation | undefined {
   const location = queue.find(id);
   if (location === undefined || toQueueState(location.section) !== "ready") return undefined;
   return isOnLastLapse(queue.readDeliveries(location)) && queue.isNext(location) ? location : undefined;

@@ -5,7 +5,7 @@
  * @module
  */
 import type { WaitReport } from "../../../packraft/mod.ts";
-import { isSameId, type MessageLocation } from "../../encodings/mod.ts";
+import { isSameId, type JobLocation } from "../../encodings/mod.ts";
 import { isIsolatingSuspects } from "./suspects.ts";
 import type { StartLimits } from "./limits.ts";
 import { isPending } from "./outcomes.ts";
@@ -21,7 +21,7 @@ const NO_DETAILS = { scope: "queue", pausedUntilMs: 0, keys: [], ahead: [] } as 
 export function explainWait(
   state: State,
   queue: StoredQueue,
-  location: MessageLocation,
+  location: JobLocation,
 ): WaitReport | undefined {
   if (location.section === "claimed" || location.section === "failed") return undefined;
   const reason = location.section === "delayed"
@@ -30,7 +30,7 @@ export function explainWait(
   return { ...NO_DETAILS, ...reason };
 }
 
-function explainDelay(state: State, queue: StoredQueue, location: MessageLocation): Reason {
+function explainDelay(state: State, queue: StoredQueue, location: JobLocation): Reason {
   const after = readAfter(queue.entries, location.id);
   if (after === undefined) {
     return { reason: queue.readDeliveries(location).failureCount > 0 ? "retry" : "delay" };
@@ -39,7 +39,7 @@ function explainDelay(state: State, queue: StoredQueue, location: MessageLocatio
 }
 
 /** Of several reasons, this names one that may need an operator before one that ends by itself. */
-function explainReady(queue: StoredQueue, location: MessageLocation): Reason {
+function explainReady(queue: StoredQueue, location: JobLocation): Reason {
   const controls = queue.readControls(location);
   const holds = [explainHold("queue", queue.limits), explainHold("tenant", queue.findTenantLimits(controls))];
   const pause = holds.find((hold) => hold?.reason === "pause");
@@ -60,7 +60,7 @@ function explainReady(queue: StoredQueue, location: MessageLocation): Reason {
     : location.section === "suspect";
   if (isSuspect) return { reason: "suspect" };
   if (isIsolatingSuspects(queue)) return { reason: "isolation" };
-  return { reason: queue.wakeups.hasConsumers ? "turn" : "worker" };
+  return { reason: queue.wakeups.hasWorkers ? "turn" : "worker" };
 }
 
 function explainHold(scope: "queue" | "tenant", limits: StartLimits | undefined): Reason | undefined {

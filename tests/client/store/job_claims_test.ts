@@ -20,7 +20,7 @@ import {
   RetryLaterError,
   RpcCalls,
 } from "../../../src/client/mod.ts";
-import { createEnqueue, createQueueCalls, encodePayload, parseMessageId } from "../../../src/calls/mod.ts";
+import { createEnqueue, createQueueCalls, encodePayload, parseJobId } from "../../../src/calls/mod.ts";
 import { VirtualHost, type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
 
 const OUTCOME = { key: "outcome", ttlMs: 600_000 };
@@ -298,7 +298,7 @@ async function stallAndResume(
   await store.pass(3_300);
   if (between !== undefined) {
     const { version: claim } = await queue.consume({ limit: 1, ttlMs: 3_000 });
-    assert(await queue.update({ action: between, id: parseMessageId(worker.jobs[0]!.id), claim, error: "" }));
+    assert(await queue.update({ action: between, id: parseJobId(worker.jobs[0]!.id), claim, error: "" }));
   }
   await store.pass(900);
   const [job] = worker.jobs as [Job];

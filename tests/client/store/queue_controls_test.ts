@@ -4,7 +4,7 @@
  */
 import { assert, assertEquals, assertLessOrEqual, assertRejects } from "@std/assert";
 import { type ClaimUpdate, QUEUE_DATABASE } from "../../../packraft/mod.ts";
-import { createQueueCalls, parseMessageId } from "../../../src/calls/mod.ts";
+import { createQueueCalls, parseJobId } from "../../../src/calls/mod.ts";
 import {
   type Client,
   type EnqueueOptions,
@@ -383,8 +383,8 @@ virtualTest("a new retention applies to the jobs that have already failed", asyn
   }
   await queue.configure({ failedRetentionMs: 1_000 });
   await store.pass(100);
-  assertEquals(await Array.fromAsync(queue.list("failed"), ({ id }) => parseMessageId(id)), [
-    parseMessageId(ids.recent),
+  assertEquals(await Array.fromAsync(queue.list("failed"), ({ id }) => parseJobId(id)), [
+    parseJobId(ids.recent),
   ]);
   assertEquals(await drain(queue, store), "behind");
   await store.pass(1_000);

@@ -16,8 +16,8 @@ import {
 } from "../../../packraft/mod.ts";
 import type { Random } from "../../../sim/platform/mod.ts";
 import {
-  formatMessageId,
-  type MessageLocation,
+  formatJobId,
+  type JobLocation,
   QUEUE_STATES,
   queueKeyPrefix,
   QueueKeys,
@@ -61,7 +61,7 @@ const NO_BYTES = new Uint8Array();
 
 export class RandomQueueCommands {
   /** Recent claims, whether or not they still hold. */
-  #claims: MessageLocation[] = [];
+  #claims: JobLocation[] = [];
   /** The version at which each consumer last asked for messages. */
   readonly #idleVersions = new Map<number, number>();
 
@@ -206,7 +206,7 @@ export class RandomQueueCommands {
     const { random } = this;
     const claimed = this.#listKeys(name, "claimed").map((key) => toKeys(name).parseLocation(key)!);
     this.#claims = [...this.#claims.slice(-6), ...claimed.slice(0, 4)];
-    const claims = new Map(this.#claims.map((each) => [formatMessageId(each.id), each]));
+    const claims = new Map(this.#claims.map((each) => [formatJobId(each.id), each]));
     const updates = [...claims.values()].filter(() => random.chance(0.3)).map(({ id, order }) => (
       {
         action: random.pick(ACTIONS),

@@ -15,7 +15,7 @@ import {
   encodeCommand,
   encodeQuery,
   type EnqueueOptions,
-  type MessageRecord,
+  type JobRecord,
   type QueryResult,
   QuotaExceededError,
   StoreCalls,
@@ -32,14 +32,14 @@ enableQueueAssertions();
 /** A job that a test has claimed. */
 export interface ClaimedJob {
   readonly text: string;
-  readonly record: MessageRecord;
+  readonly record: JobRecord;
   /** The version of the command that claimed it. */
   readonly claim: number;
   settle(action: ClaimUpdate["action"], delayMs?: number): Promise<boolean>;
 }
 
 export const textPayload = (text: string) => ({ value: bytes(text), encoding: "bytes" } as const);
-export const readText = ({ message }: MessageRecord) => new TextDecoder().decode(message.value);
+export const readText = ({ message }: JobRecord) => new TextDecoder().decode(message.value);
 
 /** Only `pass` runs the expiry, so whatever a command leaves to later entries stays undone until then. */
 export class DirectQueue extends StoreCalls {

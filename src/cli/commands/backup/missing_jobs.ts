@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { formatMessageId } from "../../../calls/mod.ts";
+import { formatJobId } from "../../../calls/mod.ts";
 import { QueueKeys, type QueueState, toQueueState } from "../../../encodings/mod.ts";
 import type { ClientContext } from "../../command.ts";
 import { ignoreForbidden } from "../client/connection.ts";
@@ -39,5 +39,5 @@ function parseJob(key: Uint8Array): Job[] {
   const keys = QueueKeys.parse(key);
   const location = keys.parseLocation(key);
   if (location === undefined) return [];
-  return [{ queue: keys.name, id: formatMessageId(location.id), state: toQueueState(location.section) }];
+  return [{ queue: keys.name, id: formatJobId(location.id), state: toQueueState(location.section) }];
 }

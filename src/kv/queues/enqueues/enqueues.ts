@@ -15,7 +15,7 @@ import {
   type MessageControls,
   type Mutation,
 } from "../../../../packraft/mod.ts";
-import { formatMessageId, QueueKeys, type Sliced } from "../../../encodings/mod.ts";
+import { formatJobId, QueueKeys, type Sliced } from "../../../encodings/mod.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, encodeTenantFullResult } from "../../quota.ts";
 import { encodeKeyRejection } from "../../results.ts";
 import { findStoredQueue } from "../reads.ts";
@@ -60,7 +60,7 @@ export function planEnqueues(state: State, atomic: Atomic, mutations: readonly M
     if (rejection !== undefined) return { ...NO_ENQUEUES, rejection };
     duplicates.push(...plan.duplicates);
     if (added.length === 0) continue;
-    plan.bytes += Math.max(0, measureMessages(state, keys, added) - measureCompleted(state, atomic, keys));
+    plan.bytes += Math.max(0, measureJobs(state, keys, added) - measureCompleted(state, atomic, keys));
   }
   const queues = plans.filter(({ writes }) => writes.length > 0);
   const unknownKey = findUnknownAfterKey(state, atomic.database, queues);
@@ -122,7 +122,7 @@ function planOutcomes(
   }
   if (state.featureLevel >= LEVEL.outcomeDetails) owners.sort((a, b) => a.id.position - b.id.position);
   const givers = claims &&
-    new Set(claims.filter(({ completes }) => completes).map(({ id }) => formatMessageId(id)));
+    new Set(claims.filter(({ completes }) => completes).map(({ id }) => formatJobId(id)));
   return owners.map(({ keys, id, key }) => {
     const old = givers && readOutcomeHead(state, database, key);
     return createOutcome(state, keys, id, key, old && givers?.delete(old.id) ? old : undefined);
@@ -130,10 +130,10 @@ function planOutcomes(
 }
 
 /** An upper bound for the quota usage of new messages. */
-function measureMessages(state: State, keys: QueueKeys, messages: readonly Enqueue[]): number {
+function measureJobs(state: State, keys: QueueKeys, jobs: readonly Enqueue[]): number {
   const timesBytes = state.featureLevel < LEVEL.jobTimes ? 0 : MAX_JOB_TIMES_BYTES;
   let bytes = computeEntryBytes(keys.marker.length, false);
-  for (const { mutation: { ttlMs, expiresAtMs }, sizeBytes, controls, after } of messages) {
+  for (const { mutation: { ttlMs, expiresAtMs }, sizeBytes, controls, after } of jobs) {
     bytes += measureJob(keys, sizeBytes + timesBytes, ttlMs + expiresAtMs > 0, controls, after);
   }
   return bytes;
@@ -244,7 +244,7 @@ export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan):
       () =>
         added.length < writes.length ||
         usage.reservedBytes - oldBytes <=
-          measureMessages(state, keys, added) + added.length * JOB_HEADROOM_BYTES,
+          measureJobs(state, keys, added) + added.length * JOB_HEADROOM_BYTES,
       "new jobs take no more space than their enqueue was charged for",
     );
     deferredCount += queue.deferredCount;

@@ -17,7 +17,7 @@ import {
   type QueueMessage,
   type Replacement,
 } from "../../../../packraft/mod.ts";
-import { isSameId, type MessageLocation, type QueueKeys, resolveOutcomeKey } from "../../../encodings/mod.ts";
+import { isSameId, type JobLocation, type QueueKeys, resolveOutcomeKey } from "../../../encodings/mod.ts";
 import { encodeKeyRejection, encodeResult } from "../../results.ts";
 import { findCompletions } from "../claims.ts";
 import type { Enqueue } from "./forms.ts";
@@ -149,7 +149,7 @@ export class QueuePlan {
   }
 
   /** A message that the transaction completes counts as gone, so that it can enqueue its own successor. */
-  #findStored(locate: (queue: StoredQueue) => MessageLocation | undefined): Original | undefined {
+  #findStored(locate: (queue: StoredQueue) => JobLocation | undefined): Original | undefined {
     const queue = findStoredQueue(this.#state, this.keys);
     const location = queue && locate(queue);
     if (!queue || !location) return undefined;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type MessageLocation, QueueKeys } from "../../../encodings/mod.ts";
+import { type JobLocation, QueueKeys } from "../../../encodings/mod.ts";
 
 /** How many tenants are held back in each way. */
 export class TenantHolds {
@@ -59,7 +59,7 @@ export class QueueSummary {
    * Where the jobs are that a worker runs alone or has returned, each with the elapsed time at which that
    * ends at the latest. See `suspects.ts`.
    */
-  isolated: readonly { readonly location: MessageLocation; readonly untilMs: number }[] = [];
+  isolated: readonly { readonly location: JobLocation; readonly untilMs: number }[] = [];
 
   constructor(id: string) {
     this.id = id;

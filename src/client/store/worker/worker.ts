@@ -9,7 +9,7 @@ import {
   ClaimLostError,
   CompactedError,
   formatCause,
-  formatMessageId,
+  formatJobId,
   isTransient,
   type QueueCalls,
 } from "../../../calls/mod.ts";
@@ -55,7 +55,7 @@ const RETRY_PAUSE_MS = 100;
 /** Check the queue after this many failed watch attempts, in case the nodes are at their watch limit. */
 const MAX_WATCH_ATTEMPTS = 6;
 
-export class QueueConsumer<T> {
+export class QueueWorker<T> {
   readonly #queue: QueueCalls<RpcCalls>;
   readonly #calls: RpcCalls;
   readonly #options: ListenOptions<T>;
@@ -339,7 +339,7 @@ export class QueueConsumer<T> {
  * `ClientClosedError` says that the write had no effect.
  */
 function createAbandonedError<T>({ record }: Delivery<T>, cause: unknown): ClaimLostError {
-  const id = formatMessageId(record.id);
+  const id = formatJobId(record.id);
   const error = new ClaimLostError(`gave up the claim on job ${id}: ${formatCause(cause)}`);
   error.cause = cause;
   return error;

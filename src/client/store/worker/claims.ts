@@ -7,9 +7,9 @@
 import type { ClaimUpdate, Consume } from "../../../../packraft/mod.ts";
 import {
   type ClaimLostError,
-  formatMessageId,
+  formatJobId,
   isTransient,
-  type MessageRecord,
+  type JobRecord,
   type QueueCalls,
   type QueueCommandResult,
 } from "../../../calls/mod.ts";
@@ -283,7 +283,7 @@ export class Claims<T> implements DeliveryOwner<T> {
    * slow node if another can serve the retry. Otherwise, or while downloads stay slow, it allows as long as
    * for a command, because every retry would start the download again.
    */
-  async #read(version: number): Promise<MessageRecord[]> {
+  async #read(version: number): Promise<JobRecord[]> {
     const { queue, batchSize, finished } = this.#context;
     const { readFrom, serverCount } = queue.calls.client;
     const mayMove = readFrom === "any" && serverCount > 1 && !batchSize.wasDownloadSlow;
@@ -297,11 +297,11 @@ export class Claims<T> implements DeliveryOwner<T> {
    * claim, moves that delivery to the new claim and returns true. A delayed command can claim such a job,
    * whose handler must not run again.
    */
-  #resumeDelivery(record: MessageRecord, claim: NewClaim): boolean {
+  #resumeDelivery(record: JobRecord, claim: NewClaim): boolean {
     const { id, deliveries: { lapsedClaims } } = record;
     if (lapsedClaims.length === 0) return false;
     const delivery = this.unsettled.find((own) =>
-      own.version === lapsedClaims.at(-1) && formatMessageId(own.record.id) === formatMessageId(id)
+      own.version === lapsedClaims.at(-1) && formatJobId(own.record.id) === formatJobId(id)
     );
     if (delivery === undefined) return false;
     for (const settlement of this.#updates) {

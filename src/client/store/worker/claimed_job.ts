@@ -7,7 +7,7 @@ import {
   type CallOptions,
   decodeControls,
   decodeKey,
-  formatMessageId,
+  formatJobId,
   type Key,
   toOptionalDate,
 } from "../../../calls/mod.ts";
@@ -36,7 +36,7 @@ export class ClaimedJob<T> implements Job<T> {
   constructor(delivery: Delivery<T>, readChildren: ChildReader) {
     const { id, deliveries, controls } = delivery.record;
     const { tenant, group, priority } = decodeControls(controls);
-    this.id = formatMessageId(id);
+    this.id = formatJobId(id);
     this.tenant = tenant;
     this.group = group;
     this.priority = priority;

@@ -22,8 +22,8 @@ import {
   type ClaimLostReason,
   type CommitResult,
   formatCause,
-  formatMessageId,
-  type MessageRecord,
+  formatJobId,
+  type JobRecord,
   type QueueCalls,
 } from "../../../calls/mod.ts";
 import {
@@ -85,7 +85,7 @@ export class Delivery<T = unknown> {
   readonly owner: DeliveryOwner<T>;
   readonly isSuspect: boolean;
   readonly receivedMs: number;
-  record: MessageRecord;
+  record: JobRecord;
   /** The version of the claim. */
   version: number;
   /** The claim that fences the writes. It stays behind `version` once another delivery has come between. */
@@ -115,7 +115,7 @@ export class Delivery<T = unknown> {
   #writes: Set<Promise<unknown>> | undefined;
   #afterCompletions: (() => void)[] | undefined;
 
-  constructor(owner: DeliveryOwner<T>, record: MessageRecord, { version, isSuspect, sentAt }: NewClaim) {
+  constructor(owner: DeliveryOwner<T>, record: JobRecord, { version, isSuspect, sentAt }: NewClaim) {
     this.owner = owner;
     this.record = record;
     this.version = this.fenceVersion = version;
@@ -201,7 +201,7 @@ export class Delivery<T = unknown> {
   }
 
   /** Moves the delivery to a new claim on the same job. */
-  resume(record: MessageRecord, { version, sentAt }: NewClaim): void {
+  resume(record: JobRecord, { version, sentAt }: NewClaim): void {
     // The fence moves along only if the new claim directly follows it.
     if (record.deliveries.lateClaim === this.fenceVersion) this.fenceVersion = version;
     this.version = version;
@@ -259,7 +259,7 @@ export class Delivery<T = unknown> {
   /** Aborts the job now. Releases its claim and reports the loss once its writes have settled. */
   #reportLoss(): void {
     const { owner } = this;
-    const [id, reason] = [formatMessageId(this.record.id), this.explainLoss()];
+    const [id, reason] = [formatJobId(this.record.id), this.explainLoss()];
     const error = new ClaimLostError(
       reason === "jobGone"
         ? `lost the claim on job ${id}: the job was cancelled, or completed elsewhere`
