@@ -151,7 +151,7 @@ export const RESTORE_VERSION_MARGIN = 4_294_967_296;
 export const MAX_ADVANCED_VERSION = 281_474_976_710_656;
 /** Maximum size of the key that names a queue. */
 export const MAX_QUEUE_KEY_BYTES = 256;
-/** Maximum number of messages that one `consume` command claims. */
+/** Maximum number of jobs that one `consume` command claims. */
 export const MAX_CLAIMS = 100;
 /**
  * Maximum number of databases with history, including `etcd`. It is low because the state digest, which is

@@ -93,7 +93,7 @@ export type StatusResponse = {
    * authenticated client may read this.
    */
   readonly fullestQueuePercent?: number;
-  /** The number of failed messages in all queues. Absent if 0. */
+  /** The number of failed jobs in all queues. Absent if 0. */
   readonly failedMessages?: number;
   /** Free space on the data disk; 0 if full or unknown. */
   readonly freeBytes: number;
@@ -298,15 +298,14 @@ export type SubmitResponse = {
 };
 
 /**
- * May replace the SubmitResponse of a `consume` command that has claimed small queue messages. It includes
- * those messages, which saves the client a separate read. Sent only to a client that has asked for it in its
- * HelloRequest.
+ * May replace the SubmitResponse of a `consume` command that has claimed small jobs. It includes those jobs,
+ * which saves the client a separate read. Sent only to a client that has asked for it in its HelloRequest.
  */
 export type ClaimResponse = {
   readonly type: "ClaimResponse";
   readonly index: number;
   readonly result: Uint8Array;
-  /** Each claimed queue message that the consumer still holds, as an encoded KeyValue. */
+  /** Each claimed job that the worker still holds, as an encoded KeyValue. */
   readonly messages: readonly Uint8Array[];
 };
 

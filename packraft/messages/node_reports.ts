@@ -203,7 +203,7 @@ export const STATUS_NUMBER_IDS = {
   resumed: 6,
   /** The number of queues that are paused. */
   pausedQueues: 7,
-  /** The number of groups, in all queues, that a failed message blocks. */
+  /** The number of groups, in all queues, that a failed job blocks. */
   blockedGroups: 8,
   /** The numbers of tenants, in all queues, that are paused, at a limit, and full. */
   pausedTenants: 9,

@@ -442,8 +442,8 @@ export class SlowConsumerError extends ClientError {
 }
 
 /**
- * Throw this from a queue handler if retrying cannot help. The message is kept as failed, without its
- * remaining attempts.
+ * Throw this from a queue handler if retrying cannot help. The job is kept as failed, without its remaining
+ * attempts.
  *
  * @example
  * ```ts ignore

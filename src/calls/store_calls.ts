@@ -97,7 +97,7 @@ export interface Completion {
 export interface SubmitResult {
   readonly result: Uint8Array;
   readonly index: number;
-  /** The encoded queue messages that the command has claimed, if the response carried them. */
+  /** The encoded jobs that the command has claimed, if the response carried them. */
   readonly messages?: readonly Uint8Array[];
 }
 

@@ -190,7 +190,7 @@ export class RpcClient {
    * A write with a `requestId` (16 bytes) is the only write of the session with that id, so any client of the
    * same identity can retry it. It is never queued.
    *
-   * Only the key-value store returns `messages`, for a command that has claimed queue messages.
+   * Only the key-value store returns `messages`, for a command that has claimed jobs.
    */
   submit(
     command: Uint8Array | string,

@@ -245,7 +245,7 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /**
-   * The encoded messages that a queue claim holds (see {@linkcode readSmallClaim}). Returns none if they are
+   * The encoded jobs that a queue claim holds (see {@linkcode readSmallClaim}). Returns none if they are
    * large, or while a command is partly applied.
    */
   readSmallClaim(keys: QueueKeys, claim: number): Uint8Array[] {

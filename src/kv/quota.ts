@@ -8,7 +8,7 @@
  * ```
  * 0xff 0x00, varint used bytes, varint additional bytes, varint quota, varint bytes that compaction can free
  * 0xff 0x01, varint bytes of a queue, varint additional bytes, varint its limit, text database, text queue
- * 0xff 0x02, varint messages of a tenant, varint additional ones, varint its limit, the same texts, text
+ * 0xff 0x02, varint jobs of a tenant, varint additional ones, varint its limit, the same texts, text
  * tenant ```
  *
  * @module

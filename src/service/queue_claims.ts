@@ -1,5 +1,5 @@
 /**
- * Claims a queue message on behalf of a worker that long-polls.
+ * Claims a job on behalf of a worker that long-polls.
  *
  * @module
  */
@@ -9,8 +9,7 @@ import type { StoreService, WriteOptions } from "./store_service.ts";
 import { untilAborted } from "./requests/mod.ts";
 
 /**
- * Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before
- * `ended`.
+ * Resolves to the claim's version, or to undefined if no job becomes ready within `waitMs` or before `ended`.
  */
 export async function claimJob(
   store: StoreService,
@@ -43,15 +42,15 @@ export async function claimJob(
         }
       } else if (!ended.aborted) return version;
       else {
-        // The worker has disconnected, so put the message back. Letting the claim expire would count against
-        // the message, as if it had crashed its worker.
+        // The worker has disconnected, so put the job back. Letting the claim expire would count against the
+        // job, as if it had crashed its worker.
         for (const { id } of await queue.readClaimed(version)) {
           await queue.update({ action: "releaseToFront", id, claim: version, error: "" });
         }
       }
     } while (!signal.aborted);
-    // If the poll was cancelled, remove this consumer from the queue's list of idle consumers. Otherwise a
-    // new message could be held up waiting for it. Not awaited, since the node may be shutting down.
+    // If the poll was cancelled, remove this worker from the queue's list of idle workers. Otherwise a new
+    // job could be held up waiting for it. Not awaited, since the node may be shutting down.
     if (ended.aborted && idleVersion > 0) queue.consume({ consumer, idleVersion }).catch(() => {});
   } finally {
     cancelTimer();

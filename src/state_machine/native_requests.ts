@@ -15,8 +15,8 @@ export type NativeRead = ClientRequestOf<"GetRequest">;
 export type ReadFreshness = Pick<ClientResponseOf<"GetResponse">, "appliedIndex" | "isAgeKnown" | "ageMs">;
 
 /**
- * Returns the queue messages that the command at `index` has claimed, so that its response can carry them.
- * They are valid until the next write. Returns none if the client must read them separately.
+ * Returns the jobs that the command at `index` has claimed, so that its response can carry them. They are
+ * valid until the next write. Returns none if the client must read them separately.
  */
 export type ClaimReader = (index: number) => Uint8Array[];
 
@@ -29,8 +29,8 @@ export interface NativeRequests {
   /** Encodes a request as a command. `position` selects one write of a multi-put request. */
   writeCommand(writer: ByteWriter, request: NativeWrite, position: number): void;
   /**
-   * Returns a reader of the queue messages that the command claims, or undefined if it cannot claim any. The
-   * reader does not retain `command`.
+   * Returns a reader of the jobs that the command claims, or undefined if it cannot claim any. The reader
+   * does not retain `command`.
    */
   createClaimReader(command: Uint8Array): ClaimReader | undefined;
   /** Builds the response for a command that was applied at `index`. */

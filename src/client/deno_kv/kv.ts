@@ -156,7 +156,7 @@ export class Kv implements Disposable {
 
   /**
    * Streams the entries of up to ten keys, initially and after each change. Reconnects automatically. A slow
-   * consumer skips intermediate states.
+   * worker skips intermediate states.
    *
    * @example
    * ```ts ignore

@@ -49,7 +49,7 @@ const REMINDER_INTERVAL_MS = 60_000;
 const REMEMBERED_REPORTS = 32;
 
 /**
- * One of a call's concurrent activities, whose failures are tracked separately. A queue consumer watches
+ * One of a call's concurrent activities, whose failures are tracked separately. A queue worker watches
  * ("main") and sends requests ("commands") concurrently, and either can fail while the other works.
  */
 type Channel = "main" | "commands";

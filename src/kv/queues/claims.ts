@@ -1,5 +1,5 @@
 /**
- * The claims of a transaction: those that fence it, and those whose messages it completes.
+ * The claims of a transaction: those that fence it, and those whose jobs it completes.
  *
  * @module
  */
@@ -23,13 +23,13 @@ export function isClaimLost(
   return !acceptsLapsedClaim(stored, location, claim, completes ? "complete" : "fence");
 }
 
-/** The claims with which a transaction completes messages of this queue, each message once. */
+/** The claims with which a transaction completes jobs of this queue, each job once. */
 export function findCompletions({ claims = [] }: Atomic, keys: QueueKeys): JobClaim[] {
   return claims.filter(({ queue, completes }) => completes && compareBytes(queue, keys.queue) === 0)
     .filter(({ id }, at, all) => all.findIndex((other) => isSameId(other.id, id)) === at);
 }
 
-/** Acknowledges the messages that a transaction completes. None of its claims is lost. */
+/** Acknowledges the jobs that a transaction completes. None of its claims is lost. */
 export function completeJobs(state: State, { database, claims = [] }: Atomic): void {
   for (const claim of claims) {
     if (!claim.completes) continue;

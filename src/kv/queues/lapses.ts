@@ -1,5 +1,5 @@
 /**
- * What a consumer can still do with a claim that has lapsed (timed out).
+ * What a worker can still do with a claim that has lapsed (timed out).
  *
  * These rules determine the replicated state, so changing one requires a feature level.
  *
@@ -9,14 +9,14 @@ import { type ClaimUpdate, LEVEL } from "../../../packraft/mod.ts";
 import type { JobLocation } from "../../encodings/mod.ts";
 import type { StoredQueue } from "./stored_queue.ts";
 
-/** A consumer's update, or a transaction that completes the message or is fenced by its claim. */
+/** A worker's update, or a transaction that completes the job or is fenced by its claim. */
 type ClaimUse = ClaimUpdate["action"] | "complete" | "fence";
 
 /**
- * Whether a claim that does not hold its message may be used in this way.
+ * Whether a claim that does not hold its job may be used in this way.
  *
- * A lapsed claim works as before until the message is claimed again. After that it can only report success.
- * If it could not even do that, a job that always outlasts its claim would succeed again and again.
+ * A lapsed claim works as before until the job is claimed again. After that it can only report success. If it
+ * could not even do that, a job that always outlasts its claim would succeed again and again.
  */
 export function acceptsLapsedClaim(
   queue: StoredQueue,
@@ -35,9 +35,9 @@ export function acceptsLapsedClaim(
 }
 
 /**
- * Whether only an operator can bring a message back. That is so once anyone may have acted on its failure:
- * the consumer that reported it, or a reader of its outcome or dead letters. It leaves a message that has
- * failed by its lapses, and has neither of those.
+ * Whether only an operator can bring a job back. That is so once anyone may have acted on its failure: the
+ * worker that reported it, or a reader of its outcome or dead letters. It leaves a job that has failed by its
+ * lapses, and has neither of those.
  */
 export function hasFailedForGood(queue: StoredQueue, location: JobLocation): boolean {
   if (location.section !== "failed" || queue.entries.featureLevel < LEVEL.finalFailures) return false;

@@ -1,10 +1,10 @@
 /**
- * Purges that have taken effect, but whose messages still use space.
+ * Purges that have taken effect, but whose jobs still use space.
  *
- * A purge of a million messages cannot delete them in its own entry without holding up all other writes. So
- * it only records its version, for its scope and its states. A message of that scope and state that was last
- * written up to that version counts as gone, and so never moves again. Likewise, the counts of a group or a
- * tenant that were written up to that version count as 0. `sweeps.ts` then deletes the messages.
+ * A purge of a million jobs cannot delete them in its own entry without holding up all other writes. So it
+ * only records its version, for its scope and its states. A job of that scope and state that was last written
+ * up to that version counts as gone, and so never moves again. Likewise, the counts of a group or a tenant
+ * that were written up to that version count as 0. `sweeps.ts` then deletes the jobs.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import type { QueueEntries } from "./entries.ts";
 import { NO_JOBS, STATE_COUNTS, type StateCounts } from "./records.ts";
 
 /**
- * The value of a "purge" key: for each state, the version of the last purge whose messages may remain, or 0.
+ * The value of a "purge" key: for each state, the version of the last purge whose jobs may remain, or 0.
  * `start` is the key at which their deletion continues.
  */
 export const PURGE_PROGRESS = record({
@@ -40,7 +40,7 @@ export class Purges {
   readonly #entries: QueueEntries;
   #counts: StateCounts | undefined;
   #hasChanged = false;
-  /** Kept because a sweep reads it for every message, and building it costs more than the read. */
+  /** Kept because a sweep reads it for every job, and building it costs more than the read. */
   #wholeQueueKey: Uint8Array | undefined;
 
   constructor(entries: QueueEntries) {
@@ -51,14 +51,14 @@ export class Purges {
     return this.#entries.summary.purgeCount > 0;
   }
 
-  /** The numbers of purged messages that still use space. */
+  /** The numbers of purged jobs that still use space. */
   get counts(): Readonly<StateCounts> {
     if (!this.hasAny) return NO_JOBS;
     const entries = this.#entries;
     return this.#counts ??= entries.read(entries.keys.single("purged"), STATE_COUNTS) ?? NO_JOBS;
   }
 
-  /** The version up to which all messages of a scope that are in this state are purged, or 0. */
+  /** The version up to which all jobs of a scope that are in this state are purged, or 0. */
   findVersion(state: QueueState, { tenant, group }: Scope = WHOLE_QUEUE): number {
     if (!this.hasAny) return 0;
     const entries = this.#entries;
@@ -76,7 +76,7 @@ export class Purges {
     return QUEUE_STATES.filter((state) => counts[state] > 0 && version <= this.findVersion(state, scope));
   }
 
-  /** Purges the messages of a scope in each state whose count is not 0. */
+  /** Purges the jobs of a scope in each state whose count is not 0. */
   add({ tenant, group }: Scope, counts: Readonly<StateCounts>): void {
     const entries = this.#entries;
     const key = entries.keys.purge(tenant, group);
@@ -91,14 +91,14 @@ export class Purges {
     this.#hasChanged = true;
   }
 
-  /** Records that a purged message no longer uses space. */
+  /** Records that a purged job no longer uses space. */
   onDeleted(state: QueueState): void {
     const { counts } = this;
     this.#counts = { ...counts, [state]: Math.max(0, counts[state] - 1) };
     this.#hasChanged = true;
   }
 
-  /** Forgets a purge, once none of its messages remains. */
+  /** Forgets a purge, once none of its jobs remains. */
   remove(key: Uint8Array): void {
     this.#entries.delete(key);
     this.#hasChanged = true;

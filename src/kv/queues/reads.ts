@@ -1,5 +1,5 @@
 /**
- * The queries that read one queue's messages. `reports.ts` has those that count them.
+ * The queries that read one queue's jobs. `reports.ts` has those that count them.
  *
  * @module
  */
@@ -25,8 +25,8 @@ import { findRange } from "./sweeps.ts";
 import { explainWait } from "./wait_reasons.ts";
 
 /**
- * The largest total size of claimed messages that is attached to the response to a claim. A larger claim is
- * read separately, because only a read waits until the node has memory for its response.
+ * The largest total size of claimed jobs that is attached to the response to a claim. A larger claim is read
+ * separately, because only a read waits until the node has memory for its response.
  */
 const MAX_ATTACHED_BYTES = 64 * 1024;
 /** How many entries a listing passes between pauses. About a millisecond of work. */
@@ -39,9 +39,9 @@ export function findStoredQueue(state: State, keys: QueueKeys): StoredQueue | un
 }
 
 /**
- * Looks up a queue message by id, and returns its encoded key and value and why it waits, or nothing. This is
- * one query because a message's key changes with each state, so a client that read the index and then the
- * message could miss the message.
+ * Looks up a job by id, and returns its encoded key and value and why it waits, or nothing. This is one query
+ * because a job's key changes with each state, so a client that read the index and then the job could miss
+ * the job.
  */
 export function queryJob(query: MessageQuery, getState: () => State): Iterable<Uint8Array> {
   const results = findJob(getState(), query);
@@ -49,10 +49,7 @@ export function queryJob(query: MessageQuery, getState: () => State): Iterable<U
   return isSmall ? results.map((result) => result.slice()) : queryLargeJob(query, getState);
 }
 
-/**
- * Looks up a large queue message lazily, so that nothing is copied until the node has memory for the
- * response.
- */
+/** Looks up a large job lazily, so that nothing is copied until the node has memory for the response. */
 function* queryLargeJob(query: MessageQuery, getState: () => State): Generator<Uint8Array> {
   yield* findJob(getState(), query).map((result) => result.slice());
 }
@@ -68,8 +65,8 @@ function findJob(state: State, { database, queue, id }: MessageQuery): Uint8Arra
 }
 
 /**
- * The encoded keys and values of the messages that a claim holds, valid until the next write. None if they
- * are large.
+ * The encoded keys and values of the jobs that a claim holds, valid until the next write. None if they are
+ * large.
  */
 export function readSmallClaim({ databases }: State, keys: QueueKeys, claim: number): Uint8Array[] {
   const entries = databases.get(QUEUE_DATABASE)?.entries;
@@ -78,11 +75,11 @@ export function readSmallClaim({ databases }: State, keys: QueueKeys, claim: num
 }
 
 /**
- * Yields one page of a listing of the queue's messages in one state. Pages leave out the messages that
- * entered the state after `upToVersion`. Otherwise a loop that retries each delayed job that it lists might
- * never end: a job that fails again is delayed until later than before, and so would be listed again.
+ * Yields one page of a listing of the queue's jobs in one state. Pages leave out the jobs that entered the
+ * state after `upToVersion`. Otherwise a loop that retries each delayed job that it lists might never end: a
+ * job that fails again is delayed until later than before, and so would be listed again.
  *
- * The page comes from a read view, so it ends however fast producers add messages.
+ * The page comes from a read view, so it ends however fast producers add jobs.
  */
 export function* listJobs(listing: MessageListing, getState: () => State): Generator<Uint8Array> {
   const { database, queue, state, limit, upToVersion } = listing;
@@ -94,9 +91,9 @@ export function* listJobs(listing: MessageListing, getState: () => State): Gener
     const location = isPurging ? keys.parseLocation(entryKey(bytes)) : undefined;
     if (location && !findStoredQueue(getState(), keys)?.has(location)) return false;
     if (version <= upToVersion) return true;
-    // The entry was written after `upToVersion`, but the message may have entered this state earlier, for
-    // example if its claim was only renewed. A claimed message has the claim's version in its key. For other
-    // states, look up when the message last moved.
+    // The entry was written after `upToVersion`, but the job may have entered this state earlier, for example
+    // if its claim was only renewed. A claimed job has the claim's version in its key. For other states, look
+    // up when the job last moved.
     if (state === "claimed") return QueueKeys.parseOrder(entryKey(bytes)) <= upToVersion;
     const movedVersion = findStoredQueue(getState(), keys)?.findMovedVersion(
       QueueKeys.parseId(entryKey(bytes)),
@@ -114,7 +111,7 @@ export function* listJobs(listing: MessageListing, getState: () => State): Gener
   }
 }
 
-/** Scans the messages in a state, from the listing's start on. */
+/** Scans the jobs in a state, from the listing's start on. */
 function scanState(
   store: EntryStore | undefined,
   keys: QueueKeys,
@@ -124,7 +121,7 @@ function scanState(
   const scan = (range: ReturnType<QueueKeys["range"]>, from: Uint8Array) =>
     store.scan({ ...continueRange(range, from, reverse), isReverse: reverse });
   if (state !== "ready") return scan(keys.range(state), start);
-  // Ready messages are listed by time, so the subqueued ones are merged with the ordinary ones. The suspects
+  // Ready jobs are listed by time, so the subqueued ones are merged with the ordinary ones. The suspects
   // precede both.
   const moveKey = (key: Uint8Array, section: "ordinary" | "subqueued") => {
     const location = keys.parseLocation(key);
@@ -184,8 +181,8 @@ export function* listScopeJobs(
   let skippedCount = 0;
   for (const { bytes, version } of getState().databases.get(QUEUE_DATABASE)?.entries.scan(range) ?? []) {
     if (listedCount === limit) return;
-    // Such a key is written when its message enters the state. The scan shows the past, so check that the key
-    // is still the same.
+    // Such a key is written when its job enters the state. The scan shows the past, so check that the key is
+    // still the same.
     const key = entryKey(bytes);
     const current = version > purgedVersion && version <= upToVersion
       ? findStoredQueue(getState(), keys)

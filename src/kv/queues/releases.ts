@@ -1,6 +1,6 @@
 /**
- * Examines the messages that wait for an outcome key which has ended (see `waits.ts`), a bounded number in
- * each log entry.
+ * Examines the jobs that wait for an outcome key which has ended (see `waits.ts`), a bounded number in each
+ * log entry.
  *
  * The constants below determine the replicated state, so changing one requires a feature level.
  *

@@ -29,8 +29,8 @@ import { defined } from "./invariants.ts";
 const RESERVE_FRACTION = 1 / 8;
 const QUEUE_FRACTION = 2 / 3;
 /**
- * The fraction of the storage quota that each kind of queue statistics may use. Statistics outlive the
- * messages, so an application that creates a queue per request would otherwise fill the store with them.
+ * The fraction of the storage quota that each kind of queue statistics may use. Statistics outlive the jobs,
+ * so an application that creates a queue per request would otherwise fill the store with them.
  */
 const STATISTICS_QUOTA_FRACTION = 1 / 32;
 /**
@@ -85,7 +85,7 @@ export class QueueSpace {
   /**
    * The maximum size in bytes that a queue may have now.
    *
-   * @param takenBytes the space that the same command needs otherwise: headroom, and messages of other queues
+   * @param takenBytes the space that the same command needs otherwise: headroom, and jobs of other queues
    */
   computeLimitBytes(keys: QueueKeys, takenBytes = 0): number {
     const availableBytes = this.usage.measure(keys) + this.freeBytes - takenBytes;

@@ -1,6 +1,6 @@
 /**
- * Work on a queue that is too much for one entry: deleting the messages of a purge, and bringing every group
- * and tenant in line with new settings. Either has taken effect before this work is done.
+ * Work on a queue that is too much for one entry: deleting the jobs of a purge, and bringing every group and
+ * tenant in line with new settings. Either has taken effect before this work is done.
  *
  * While there is more to do, the queue has a "sweep" key that expires at once. Each expiry does one step, so
  * the work goes on without a client, and at the same entries on every node.
@@ -23,11 +23,11 @@ import type { StoredQueue } from "./stored_queue.ts";
 import { parseGroup } from "./subqueues.ts";
 import { defined } from "./invariants.ts";
 
-/** How many messages, groups or tenants a step visits, which takes a few milliseconds. */
+/** How many jobs, groups or tenants a step visits, which takes a few milliseconds. */
 export const STEP_SIZE = 250;
 /** How many groups or tenants a change of settings visits in its own entry. */
 const FIRST_REFRESH_SIZE = 64;
-/** The messages that can hold a group back go first. */
+/** The jobs that can hold a group back go first. */
 const DELETION_ORDER: readonly QueueState[] = ["claimed", "failed", "delayed", "ready"];
 const EMPTY: Uint8Array = new Uint8Array();
 
@@ -49,7 +49,7 @@ export function sweep(queue: StoredQueue, refreshSize = STEP_SIZE): void {
 
 /**
  * Does one step of a scope's purge, for a command of the client that waits for it. Returns how many of its
- * messages still use space.
+ * jobs still use space.
  */
 export function sweepScope(queue: StoredQueue, scope: Scope): number {
   const { entries, keys } = queue;
@@ -75,7 +75,7 @@ function scheduleSweep({ entries, keys, purges, refresh }: StoredQueue, start: U
 
 /**
  * Starts to apply new settings to every tenant, and to every group if `groupConcurrency` has changed. Until a
- * group or a tenant is reached, a claim checks it before it starts any of its messages.
+ * group or a tenant is reached, a claim checks it before it starts any of its jobs.
  */
 export function startRefresh(queue: StoredQueue, oldGroupConcurrency: number): void {
   const { entries, limits, refresh } = queue;
@@ -119,7 +119,7 @@ function refreshSome(queue: StoredQueue, limit: number): void {
   entries.write(keys.single("refresh"), REFRESH, { ...refresh, tenant, start, repeats });
 }
 
-/** Visits up to `limit` messages in one state for the purge with this key. Returns how many it visited. */
+/** Visits up to `limit` jobs in one state for the purge with this key. Returns how many it visited. */
 function deleteSome(queue: StoredQueue, key: Uint8Array, limit: number): number {
   const { entries, keys, purges } = queue;
   const progress = { ...defined(entries.read(key, PURGE_PROGRESS), "only a stored purge is swept") };
@@ -135,7 +135,7 @@ function deleteSome(queue: StoredQueue, key: Uint8Array, limit: number): number 
   return found.length;
 }
 
-/** The range that has a key for each of a scope's messages in a state. */
+/** The range that has a key for each of a scope's jobs in a state. */
 export function findRange(
   queueKeys: QueueKeys,
   { tenant, group }: Scope,

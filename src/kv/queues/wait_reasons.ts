@@ -1,6 +1,5 @@
 /**
- * Why a message has not started. It asks the parts that decide which message starts, and has no rule of its
- * own.
+ * Why a job has not started. It asks the parts that decide which job starts, and has no rule of its own.
  *
  * @module
  */
@@ -17,7 +16,7 @@ type Reason = Pick<WaitReport, "reason"> & Partial<WaitReport>;
 
 const NO_DETAILS = { scope: "queue", pausedUntilMs: 0, keys: [], ahead: [] } as const;
 
-/** Returns undefined for a message that is claimed or has failed. */
+/** Returns undefined for a job that is claimed or has failed. */
 export function explainWait(
   state: State,
   queue: StoredQueue,
@@ -54,7 +53,7 @@ function explainReady(queue: StoredQueue, location: JobLocation): Reason {
   }
   const limit = holds.findLast((hold) => hold !== undefined);
   if (limit !== undefined) return limit;
-  // A message stays among the suspects if its lapses are withdrawn while it is ready.
+  // A job stays among the suspects if its lapses are withdrawn while it is ready.
   const isSuspect = controls && location.section === "subqueued"
     ? queue.findSubqueues(controls.tenant).isReadySuspect(controls, location.id)
     : location.section === "suspect";

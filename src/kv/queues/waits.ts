@@ -1,15 +1,15 @@
 /**
- * Delayed messages that become ready early, once none of their outcome keys is pending.
+ * Delayed jobs that become ready early, once none of their outcome keys is pending.
  *
- * A message's "after" key lists those keys, and a "waiter" key indexes the message under one of them. When a
- * job ends whose outcome key has waiters, that key gets an "ended" key, which expires at once. `releases.ts`
- * then moves the waiters on to other pending keys, or releases them. So the end of a job takes constant work,
- * and never opens a queue that its command has open already.
+ * A job's "after" key lists those keys, and a "waiter" key indexes the job under one of them. When a job ends
+ * whose outcome key has waiters, that key gets an "ended" key, which expires at once. `releases.ts` then
+ * moves the waiters on to other pending keys, or releases them. So the end of a job takes constant work, and
+ * never opens a queue that its command has open already.
  *
  * When its wait is over, the job keeps the list in an "again" key. If it then fails for good and an operator
  * retries it, it waits again.
  *
- * The keys are not part of the message, so consumers read it like any other.
+ * The keys are not part of the job's own entry, so workers read it like any other.
  *
  * @module
  */
@@ -36,7 +36,7 @@ function openIndex(entries: QueueEntries): QueueEntries {
   return new QueueEntries(entries.store, QueueKeys.ofWaiterIndex(entries.keys.database), entries);
 }
 
-/** Returns a copy of what a message waits for, if it does. */
+/** Returns a copy of what a job waits for, if it does. */
 export function readAfter(entries: QueueEntries, id: MessageId): After | undefined {
   const value = entries.summary.afterCount > 0 ? entries.get(entries.keys.after(id)) : undefined;
   return value && AFTER.read(new ByteReader(value.slice()));
@@ -57,7 +57,7 @@ function findAwaitedKey({ keys, position }: After): Uint8Array {
   return defined(keys[position], "a job is indexed under one of the keys that it waits for");
 }
 
-/** Indexes a delayed message under the key at `after.position`. It must have no other "waiter" key. */
+/** Indexes a delayed job under the key at `after.position`. It must have no other "waiter" key. */
 export function startWaiting(state: State, entries: QueueEntries, id: MessageId, after: After): void {
   const [index, key] = [openIndex(entries), findAwaitedKey(after)];
   entries.write(entries.keys.after(id), AFTER, after);
@@ -65,7 +65,7 @@ export function startWaiting(state: State, entries: QueueEntries, id: MessageId,
   notifyWaiters(state, entries, key);
 }
 
-/** Called when a message leaves the delayed state, for whatever reason. */
+/** Called when a job leaves the delayed state, for whatever reason. */
 export function stopWaiting(entries: QueueEntries, id: MessageId, isDeleted: boolean): void {
   const after = readAfter(entries, id);
   if (after === undefined) return;

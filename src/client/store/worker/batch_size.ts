@@ -1,5 +1,5 @@
 /**
- * How many jobs a consumer claims with one command, and the detection of a blocked event loop.
+ * How many jobs a worker claims with one command, and the detection of a blocked event loop.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { pause } from "../pause.ts";
 
 const FIRST_BATCH_SIZE = 5;
 /**
- * While the consumer holds claims, a timer runs at least this often to detect a blocked event loop. A gap of
+ * While the worker holds claims, a timer runs at least this often to detect a blocked event loop. A gap of
  * more than `LAG_MS` between two ticks shows that the handlers saturate the event loop.
  */
 export const TICK_MS = 100;
@@ -26,8 +26,8 @@ const SLOW_DOWNLOAD_TTL_FRACTION = 0.25;
  */
 const MIN_SLOW_DOWNLOAD_MS = 1_000;
 /**
- * After this long without starting a handler, the consumer goes back to claiming few jobs at a time,
- * because the next jobs may be slower than the earlier ones.
+ * After this long without starting a handler, the worker goes back to claiming few jobs at a time, because
+ * the next jobs may be slower than the earlier ones.
  */
 const BATCH_RESET_MS = 1_000;
 
@@ -48,8 +48,8 @@ export class BatchSize {
   #tickMs: number | undefined;
   #stalledMs = -Infinity;
   /**
-   * Whether the event loop has lagged lately, in which case the consumer claims fewer jobs next time.
-   * Handlers that block after an `await` seem to start promptly, so only this lag reveals them.
+   * Whether the event loop has lagged lately, in which case the worker claims fewer jobs next time. Handlers
+   * that block after an `await` seem to start promptly, so only this lag reveals them.
    */
   #hasLagged = false;
 

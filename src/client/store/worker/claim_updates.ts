@@ -1,5 +1,5 @@
 /**
- * The updates of a consumer's claims, and which of them its next command carries.
+ * The updates of a worker's claims, and which of them its next command carries.
  *
  * @module
  */
@@ -53,7 +53,7 @@ export function selectUpdates<T>(
 ): { updates: Update<T>[]; takenCount: number; postponed: Update<T>[] } {
   const byJob = new Map<string, Update<T>>();
   const postponed: Update<T>[] = [];
-  // A command may name a job only once, but a consumer can have both a lapsed and a new claim on it.
+  // A command may name a job only once, but a worker can have both a lapsed and a new claim on it.
   function select(update: Update<T>): boolean {
     const id = `${update.id.version}/${update.id.position}`;
     if (byJob.has(id)) return false;

@@ -1,5 +1,5 @@
 /**
- * A consumer's claims, and the commands that take, renew and settle them. One command is in flight at a time.
+ * A worker's claims, and the commands that take, renew and settle them. One command is in flight at a time.
  * Each carries the settlements of finished jobs and the renewals that are due, as far as they fit.
  *
  * @module
@@ -29,20 +29,20 @@ import {
 } from "./delivery.ts";
 
 /**
- * The timeout of a consumer's command to claim, renew and settle jobs. It is long because a command that
- * has timed out might still claim jobs, and those claims would expire unhandled. Until the timeout, the
- * same command is retried instead, and the cluster deduplicates the retries.
+ * The timeout of a worker's command to claim, renew and settle jobs. It is long because a command that has
+ * timed out might still claim jobs, and those claims would expire unhandled. Until the timeout, the same
+ * command is retried instead, and the cluster deduplicates the retries.
  */
 const COMMAND_TIMEOUT_MS = 600_000;
 export const RENEWALS_PER_TTL = 3;
 
-/** What the claims need from their consumer. */
+/** What the claims need from their worker. */
 export interface ClaimsContext<T> {
   readonly queue: QueueCalls<RpcCalls>;
   readonly ttlMs: number;
   readonly reporter: RetryReporter;
   readonly batchSize: BatchSize;
-  /** Aborted when the consumer has ended. */
+  /** Aborted when the worker has ended. */
   readonly finished: AbortSignal;
   /** Called when a delivery frees its slot or ends. */
   onSettled(): void;
@@ -184,14 +184,14 @@ export class Claims<T> implements DeliveryOwner<T> {
   }
 
   /**
-   * Renews the claims for as long as there are any, whatever else the consumer waits for. It sends nothing
+   * Renews the claims for as long as there are any, whatever else the worker waits for. It sends nothing
    * while other commands carry the renewals in time.
    */
   async #renew(): Promise<void> {
     const { finished, onRenewalError } = this.#context;
     this.#isRenewing = true;
     while (this.#hasAny() && !finished.aborted) {
-      // Always wait for a timer, so that slow renewals leave the consumer's other commands a turn.
+      // Always wait for a timer, so that slow renewals leave the worker's other commands a turn.
       const dueInMs = this.#due.size > 0 ? 0 : Math.max(0, this.#renewAtMs - this.#nowMs);
       await pause(this.platform, Math.min(dueInMs, TICK_MS), finished);
       if (this.inFlight !== undefined) await this.inFlight;
@@ -293,9 +293,9 @@ export class Claims<T> implements DeliveryOwner<T> {
   }
 
   /**
-   * If a newly claimed job is one that this consumer is still handling or settling under an expired
-   * claim, moves that delivery to the new claim and returns true. A delayed command can claim such a job,
-   * whose handler must not run again.
+   * If a newly claimed job is one that this worker is still handling or settling under an expired claim,
+   * moves that delivery to the new claim and returns true. A delayed command can claim such a job, whose
+   * handler must not run again.
    */
   #resumeDelivery(record: JobRecord, claim: NewClaim): boolean {
     const { id, deliveries: { lapsedClaims } } = record;

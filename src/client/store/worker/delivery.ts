@@ -67,7 +67,7 @@ export interface NewClaim {
   readonly sentAt: Instant;
 }
 
-/** What a delivery needs from its consumer. */
+/** What a delivery needs from its worker. */
 export interface DeliveryOwner<T> {
   readonly queue: QueueCalls;
   readonly platform: ClientPlatform;
@@ -206,7 +206,7 @@ export class Delivery<T = unknown> {
     if (record.deliveries.lateClaim === this.fenceVersion) this.fenceVersion = version;
     this.version = version;
     this.renewedAt = sentAt;
-    // Another consumer may have attempted the job between the two claims, which leaves fewer retries.
+    // Another worker may have attempted the job between the two claims, which leaves fewer retries.
     this.record = record;
   }
 

@@ -1,5 +1,5 @@
 /**
- * Runs the application's code for a consumer: the handler of each job, and the callbacks.
+ * Runs the application's code for a worker: the handler of each job, and the callbacks.
  *
  * @module
  */
@@ -43,7 +43,7 @@ export class Handlers<T> {
   /** The application's asynchronous callbacks that are still running. These promises never reject. */
   readonly callbacks = new Set<Promise<unknown>>();
 
-  /** @param fail stops the consumer with the error of a callback */
+  /** @param fail stops the worker with the error of a callback */
   constructor(application: Application<T>, queue: QueueCalls<RpcCalls>, fail: (error: unknown) => void) {
     this.#application = application;
     this.#options = application.options;
@@ -55,7 +55,7 @@ export class Handlers<T> {
 
   /**
    * Runs one of the application's callbacks, such as `onError`, and tracks it until it settles. A callback
-   * that throws or rejects stops the consumer.
+   * that throws or rejects stops the worker.
    */
   runCallback(callback: () => unknown): void {
     try {

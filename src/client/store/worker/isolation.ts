@@ -1,5 +1,5 @@
 /**
- * When a consumer takes a suspect, which is a job whose claims have repeatedly lapsed, so that it may be
+ * When a worker takes a suspect, which is a job whose claims have repeatedly lapsed, so that it may be
  * crashing its workers. A process runs one suspect at a time, beside its ordinary jobs. A suspect that one
  * more lapse would fail runs alone, so that it is not blamed for another job's crash.
  *
@@ -13,18 +13,18 @@ import type { Delivery } from "./delivery.ts";
 const DRAIN_MS = 30_000;
 
 /**
- * The one consumer in each process, if any, that is claiming, running or settling a suspect. There is only
- * one because a crash affects all queues.
+ * The one worker in each process, if any, that is claiming, running or settling a suspect. There is only one
+ * because a crash affects all queues.
  */
 const owners = new WeakMap<ClientPlatform, Isolation>();
 
-/** One consumer's part in isolating suspects. */
+/** One worker's part in isolating suspects. */
 export class Isolation {
   readonly #platform: ClientPlatform;
   /** Whether the queue had a suspect to claim, as of the last command. */
   hasSuspects = false;
   /**
-   * Until when the consumer takes its next suspect to be the one that it has returned. It does not forget
+   * Until when the worker takes its next suspect to be the one that it has returned. It does not forget
    * sooner if the queue has no suspect, because another worker may only be returning the same job.
    */
   #drainUntilMs = -Infinity;
@@ -34,8 +34,8 @@ export class Isolation {
   }
 
   /**
-   * Whether the consumer must poll. Nothing wakes it when the time of an isolation is up, or when another
-   * consumer in this process finishes its own suspect.
+   * Whether the worker must poll. Nothing wakes it when the time of an isolation is up, or when another
+   * worker in this process finishes its own suspect.
    */
   get needsPolling(): boolean {
     return this.hasSuspects || owners.get(this.#platform) === this;
@@ -47,8 +47,8 @@ export class Isolation {
   }
 
   /**
-   * Decides what a consumer with these deliveries may claim next. A `retained` one, whose handler was
-   * aborted, delays no ordinary job.
+   * Decides what a worker with these deliveries may claim next. A `retained` one, whose handler was aborted,
+   * delays no ordinary job.
    */
   plan<T>(
     held: readonly Delivery<T>[],
@@ -65,7 +65,7 @@ export class Isolation {
 
   /**
    * Decides whether a suspect that has just arrived may start beside the `held` deliveries. If not, the
-   * consumer must return it, and then drains: it claims nothing until they have ended. It could not do that
+   * worker must return it, and then drains: it claims nothing until they have ended. It could not do that
    * before, since it learns of a job's lapses only by claiming it.
    */
   admit<T>(suspect: Delivery<T>, held: readonly Delivery<T>[]): boolean {

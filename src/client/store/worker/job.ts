@@ -1,5 +1,5 @@
 /**
- * A job as its handler sees it, and the options of a consumer.
+ * A job as its handler sees it, and the options of a worker.
  *
  * @module
  */
@@ -71,7 +71,7 @@ export interface Job<T = unknown, Result = unknown> extends HasResult<Result> {
 export interface ListenOptions<T = unknown> extends StatusOptions {
   /** How many handlers may run concurrently, from 1 to 1,000. Default: 5. */
   readonly concurrency?: number | undefined;
-  /** How long a claim outlives a crashed consumer. At least 100. Default: 10,000. */
+  /** How long a claim outlives a crashed worker. At least 100. Default: 10,000. */
   readonly claimTtlMs?: number | undefined;
   /**
    * Aborts a job's signal and fails the attempt if its handler takes longer. A job with a `group` stays

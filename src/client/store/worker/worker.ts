@@ -1,7 +1,7 @@
 /**
- * The consumer behind `Queue.listen` and `Kv.listenQueue`. It claims jobs, starts their handlers and
- * reports the settlements. When nothing can be claimed, it waits for the store to wake it. `claims.ts` renews
- * the claims meanwhile.
+ * The worker behind `Queue.listen` and `Kv.listenQueue`. It claims jobs, starts their handlers and reports
+ * the settlements. When nothing can be claimed, it waits for the store to wake it. `claims.ts` renews the
+ * claims meanwhile.
  *
  * @module
  */
@@ -30,7 +30,7 @@ import type { ListenOptions } from "./job.ts";
 const DEFAULT_CONCURRENCY = 5;
 const DEFAULT_CLAIM_TTL_MS = 10_000;
 /**
- * How long unfinished jobs get by default, after a consumer is told to stop. Docker kills a container 10 s
+ * How long unfinished jobs get by default, after a worker is told to stop. Docker kills a container 10 s
  * after SIGTERM, so together with `WIND_DOWN_MS`, this leaves the process a second to exit.
  */
 const DEFAULT_SHUTDOWN_TIMEOUT_MS = 7_000;
@@ -42,13 +42,13 @@ const WIND_DOWN_MS = 2_000;
 /** The part of `WIND_DOWN_MS` for which aborted handlers keep their groups. The rest is for the release. */
 const WIND_DOWN_RETAIN_MS = 1_000;
 /**
- * The longest that a stopping consumer without jobs waits for the cluster to confirm its last command.
+ * The longest that a stopping worker without jobs waits for the cluster to confirm its last command.
  * Otherwise it would spend its whole shutdown timeout, which may be minutes, on an outage.
  */
 const MAX_LAST_COMMAND_MS = 5_000;
 /**
- * How long the store keeps a consumer on its list of idle consumers to wake, and so how long a crashed one
- * stays listed. A live consumer renews its listing after half this time.
+ * How long the store keeps a worker on its list of idle workers to wake, and so how long a crashed one stays
+ * listed. A live worker renews its listing after half this time.
  */
 const IDLE_MS = 86_400_000;
 const RETRY_PAUSE_MS = 100;
@@ -66,7 +66,7 @@ export class QueueWorker<T> {
   readonly #handlers: Handlers<T>;
   readonly #batchSize: BatchSize;
   readonly #isolation: Isolation;
-  /** The version of the last command if it may have listed this consumer as idle, otherwise 0. */
+  /** The version of the last command if it may have listed this worker as idle, otherwise 0. */
   #idleVersion = 0;
   #relistAtMs = Infinity;
   /**
@@ -123,8 +123,7 @@ export class QueueWorker<T> {
   }
 
   /**
-   * Claims and handles jobs, retrying through outages, until the consumer is stopped or the client is
-   * closed.
+   * Claims and handles jobs, retrying through outages, until the worker is stopped or the client is closed.
    */
   async run(): Promise<void> {
     const { closed } = this.#calls;
@@ -145,7 +144,7 @@ export class QueueWorker<T> {
     if (this.#failure !== undefined && !closed.aborted) throw this.#failure.error;
   }
 
-  /** Waits a moment after a transient error of a request, and ends the consumer after any other. */
+  /** Waits a moment after a transient error of a request, and ends the worker after any other. */
   readonly #recover = async (error: unknown): Promise<void> => {
     const { signal } = this.#finished;
     if (signal.aborted || isTransient(error)) {
@@ -175,7 +174,7 @@ export class QueueWorker<T> {
   }
 
   /**
-   * Returns how much longer a stopping consumer may wait for its last commands and callbacks. They share one
+   * Returns how much longer a stopping worker may wait for its last commands and callbacks. They share one
    * deadline, `WIND_DOWN_MS` after the shutdown timeout, because in an outage separate waits would add up.
    */
   #remainingWindDownMs(): number {
@@ -189,7 +188,7 @@ export class QueueWorker<T> {
     this.#stopping.abort();
   };
 
-  /** Ends the consumer and aborts its jobs. `cause` is the error that has ended it, if any. */
+  /** Ends the worker and aborts its jobs. `cause` is the error that has ended it, if any. */
   #finish(cause?: unknown): void {
     this.#finished.abort();
     for (const delivery of this.#claims.held) {
@@ -207,7 +206,7 @@ export class QueueWorker<T> {
   /**
    * Enforces the time limits of a shutdown, so that neither a hung handler nor an outage can block it. After
    * the shutdown timeout, aborts the unfinished jobs and returns them to the queue, and after a further short
-   * wait, ends the consumer. Claims that are still unsettled are left to expire.
+   * wait, ends the worker. Claims that are still unsettled are left to expire.
    */
   async #limitShutdown(): Promise<void> {
     const { platform } = this.#calls;
@@ -236,8 +235,8 @@ export class QueueWorker<T> {
         delivery.settle({ action: "releaseToFront" });
       }
     }
-    // Start no handlers while a renewal is due: the claims may have expired, and another consumer may have
-    // the jobs by now.
+    // Start no handlers while a renewal is due: the claims may have expired, and another worker may have the
+    // jobs by now.
     if (!claims.isRenewalDue) await this.#startHandlers();
     while (claims.inFlight !== undefined) await claims.inFlight;
     if (this.#finished.signal.aborted) return;
@@ -315,7 +314,7 @@ export class QueueWorker<T> {
       try {
         this.#reporter.waiting();
         const afterVersion = await this.#calls.version({ signal });
-        onReady(afterVersion); // check the queue: messages may have arrived while there was no watch
+        onReady(afterVersion); // check the queue: jobs may have arrived while there was no watch
         const watch = this.#queue.createWatch(this.#id, afterVersion);
         const events = new ResumableWatch(this.#calls, watch, signal, this.#reporter).iterate(
           MAX_WATCH_ATTEMPTS,
@@ -334,8 +333,8 @@ export class QueueWorker<T> {
 }
 
 /**
- * The abort reason for a job whose consumer has ended because of `cause`. `cause` itself would not do. A
- * write that was given `job.signal` rejects with the reason even if it was applied, and an error such as
+ * The abort reason for a job whose worker has ended because of `cause`. `cause` itself would not do. A write
+ * that was given `job.signal` rejects with the reason even if it was applied, and an error such as
  * `ClientClosedError` says that the write had no effect.
  */
 function createAbandonedError<T>({ record }: Delivery<T>, cause: unknown): ClaimLostError {

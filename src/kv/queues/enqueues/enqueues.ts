@@ -87,9 +87,7 @@ function planQueues(state: State, atomic: Atomic, mutations: readonly Mutation[]
   return plans;
 }
 
-/**
- * Finds a key that a new message would wait for, which holds no outcome and gets none from an earlier one.
- */
+/** Finds a key that a new job would wait for, which holds no outcome and gets none from an earlier one. */
 function findUnknownAfterKey(
   state: State,
   database: string,
@@ -106,8 +104,8 @@ function findUnknownAfterKey(
 }
 
 /**
- * Returns the pending outcomes of the new messages. A message that the transaction completes hands its key
- * over to the first of them that has the same key. A further one takes the key away, like any other message.
+ * Returns the pending outcomes of the new jobs. A job that the transaction completes hands its key over to
+ * the first of them that has the same key. A further one takes the key away, like any other job.
  */
 function planOutcomes(
   state: State,
@@ -129,7 +127,7 @@ function planOutcomes(
   });
 }
 
-/** An upper bound for the quota usage of new messages. */
+/** An upper bound for the quota usage of new jobs. */
 function measureJobs(state: State, keys: QueueKeys, jobs: readonly Enqueue[]): number {
   const timesBytes = state.featureLevel < LEVEL.jobTimes ? 0 : MAX_JOB_TIMES_BYTES;
   let bytes = computeEntryBytes(keys.marker.length, false);
@@ -140,8 +138,8 @@ function measureJobs(state: State, keys: QueueKeys, jobs: readonly Enqueue[]): n
 }
 
 /**
- * The same bound for the messages that a transaction completes. They leave that space to their successors, or
- * a chain of jobs could not go on in a full queue.
+ * The same bound for the jobs that a transaction completes. They leave that space to their successors, or a
+ * chain of jobs could not go on in a full queue.
  */
 function measureCompleted(state: State, atomic: Atomic, keys: QueueKeys): number {
   let bytes = 0;
@@ -160,7 +158,7 @@ export function sumGrowths({ databases }: State, { queues }: EnqueuePlan): numbe
   return queues.reduce((sum, { bytes }) => sum + bytes, overheadBytes);
 }
 
-/** Returns a "tenant full" result if a transaction would give a tenant more messages than it may have. */
+/** Returns a "tenant full" result if a transaction would give a tenant more jobs than it may have. */
 export function checkTenantSizes(
   state: State,
   atomic: Atomic,
@@ -176,7 +174,7 @@ export function checkTenantSizes(
       if (tenant) addedCounts.set(tenant, (addedCounts.get(tenant) ?? 0) + sign);
     };
     for (const { controls } of ofTenants) count(controls, 1);
-    // A completed message frees capacity for its successor, or a full tenant could never finish a chain.
+    // A completed job frees capacity for its successor, or a full tenant could never finish a chain.
     for (const { id } of findCompletions(atomic, keys)) count(queue.readControls(queue.locate(id)), -1);
     for (const [tenant, length] of addedCounts) {
       if (length <= Math.max(0, tenant.freeJobs)) continue;
@@ -206,7 +204,7 @@ export function checkQueueSpace(state: State, { queues }: EnqueuePlan): Uint8Arr
   }
 }
 
-/** Executes a plan. Returns the work that remains, if it has put messages behind those that are due. */
+/** Executes a plan. Returns the work that remains, if it has put jobs behind those that are due. */
 export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan): Sliced<number> | undefined {
   const [first] = plans;
   if (first === undefined) return undefined;
@@ -250,7 +248,7 @@ export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan):
     deferredCount += queue.deferredCount;
   }
   databases.updateTotals(queues);
-  // Make as many ready, so that fast producers cannot keep the backlog of due messages growing.
+  // Make as many ready, so that fast producers cannot keep the backlog of due jobs growing.
   return deferredCount > 0 ? state.removeExpired(queues, deferredCount) : undefined;
 }
 

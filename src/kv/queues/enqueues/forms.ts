@@ -25,13 +25,13 @@ import { defined } from "../invariants.ts";
 
 /** A decoded `enqueue` mutation. */
 export interface Enqueue {
-  /** The id of the message that it adds, if it adds one. */
+  /** The id of the job that it adds, if it adds one. */
   readonly id: MessageId;
   readonly mutation: Mutation;
   readonly message: QueueMessage;
   /** The encoded `message`. */
   readonly body: Uint8Array;
-  /** The size of the message with its controls. */
+  /** The size of `body` with the job's controls. */
   readonly sizeBytes: number;
   readonly controls: MessageControls | undefined;
   readonly after: readonly Uint8Array[] | undefined;
@@ -42,8 +42,8 @@ let lastEncoded: Uint8Array | undefined;
 let lastMessage: EnqueuedMessage | undefined;
 
 /**
- * Decodes an enqueue's message, or returns the last result. Most transactions have one enqueue, and the
- * checks of its form and of its level and the plan all need it.
+ * Decodes an enqueue's value, or returns the last result. Most transactions have one enqueue, and the checks
+ * of its form and of its level and the plan all need it.
  */
 function decodeMessage({ value }: Mutation): EnqueuedMessage | undefined {
   if (value !== lastEncoded) lastMessage = decodeQueueMessage(lastEncoded = value);
@@ -71,14 +71,14 @@ export function areValidEnqueues(mutations: readonly Mutation[]): boolean {
       after !== undefined;
     if (controls.sequence !== 0 || controls.outcome?.ttlMs === 0) return false;
     if (controls.outcome?.isPrefix && controls.outcome.key.length > MAX_USER_KEY_BYTES) return false;
-    // A change by id has no options, and any other replacement is of a message that has not started.
+    // A change by id has no options, and any other replacement is of a job that has not started.
     if (replacement?.ids.length ? hasOptions : !hasOptions) return false;
     if (replacement?.ids.length === 0 && !(hasId && controls.until === "started")) return false;
   }
   return deduplicatedCount === 0 || deduplicatedCount + incrementCount <= MAX_DEDUPLICATED_ENQUEUES;
 }
 
-/** Whether a message that waits has a timeout, replaces nothing, and waits for other keys than its own. */
+/** Whether a job that waits has a timeout, replaces nothing, and waits for other keys than its own. */
 function isValidAfter(
   { ttlMs }: Mutation,
   { controls, replacement }: EnqueuedMessage,
@@ -111,7 +111,7 @@ export function findEnqueueLevel(mutations: readonly Mutation[]): number {
 export function countAfterKeys(mutations: readonly Mutation[]): number {
   let count = 0;
   for (const each of mutations) {
-    // A message that waits has a timeout, so the others need not be decoded.
+    // A job that waits has a timeout, so the others need not be decoded.
     if (each.kind === "enqueue" && each.ttlMs > 0) count += decodeMessage(each)?.after?.length ?? 0;
   }
   return count;

@@ -1,6 +1,6 @@
 /**
  * Decides what the enqueues of a transaction do to one queue, without writing anything. An enqueue adds a
- * message, unless it meets one that it updates, duplicates or debounces.
+ * job, unless it meets one that it updates, duplicates or debounces.
  *
  * @module
  */
@@ -25,7 +25,7 @@ import { findStoredQueue } from "../reads.ts";
 import type { State } from "../space.ts";
 import type { StoredQueue } from "../stored_queue.ts";
 
-/** The message that an enqueue meets, which is in the queue or earlier in the transaction. */
+/** The job that an enqueue meets, which is in the queue or earlier in the transaction. */
 interface Original {
   readonly id: MessageId;
   readonly controls: MessageControls | undefined;
@@ -34,17 +34,17 @@ interface Original {
   read(): QueueMessage;
 }
 
-/** An enqueue that adds its message, or that gives its payload to the `target`. */
+/** An enqueue that adds its job, or that gives its payload to the `target`. */
 export type Write = Enqueue & { readonly target?: MessageId };
 
 export class QueuePlan {
   readonly keys: QueueKeys;
   /** In the order of the transaction. */
   readonly writes: Write[] = [];
-  /** The writes that add a message. */
+  /** The writes that add a job. */
   readonly added: Enqueue[] = [];
   readonly duplicates: Duplicate[] = [];
-  /** The claimed messages that get a successor. */
+  /** The claimed jobs that get a successor. */
   readonly superseded: MessageId[] = [];
   /** An upper bound for the quota usage that the writes add. */
   bytes = 0;
@@ -68,8 +68,7 @@ export class QueuePlan {
   }
 
   /**
-   * Replaces a message's payload, unless it is gone or claimed, or lacked the checksum before the
-   * transaction.
+   * Replaces a job's payload, unless it is gone or claimed, or lacked the checksum before the transaction.
    */
   #update(enqueue: Enqueue, id: MessageId, replacement: Replacement): void {
     const { checksum } = replacement;
@@ -80,18 +79,18 @@ export class QueuePlan {
     }
   }
 
-  /** Adds a message, unless another holds its deduplication id. */
+  /** Adds a job, unless another holds its deduplication id. */
   #deduplicate(enqueue: Enqueue, controls: MessageControls): void {
     const holder = this.#findHolder(controls);
-    // A debounced message that has started keeps its id only for the enqueues that would replace it. Once one
-    // of this transaction has, the message is waiting again.
+    // A debounced job that has started keeps its id only for the enqueues that would replace it. Once one of
+    // this transaction has, the job is waiting again.
     const hasStarted = holder?.controls?.debounce === "started" && holder.controls.until === "started" &&
       !this.writes.some((write) => hasSameDeduplicationId(write, controls));
     if (holder === undefined || hasStarted) this.#add(enqueue);
     else this.#duplicate(enqueue, holder);
   }
 
-  /** Replaces the payload of the message that holds the id, or adds a successor if that one is claimed. */
+  /** Replaces the payload of the job that holds the id, or adds a successor if that one is claimed. */
   #debounce(enqueue: Enqueue, controls: MessageControls, replacement: Replacement): void {
     const holder = this.#findHolder(controls);
     if (holder !== undefined && !holder.isClaimed) return this.#replace(enqueue, holder, replacement);
@@ -141,14 +140,14 @@ export class QueuePlan {
     this.bytes += Math.max(0, message.value.length - value.length);
   }
 
-  /** Finds the message that holds a deduplication id. */
+  /** Finds the job that holds a deduplication id. */
   #findHolder(controls: MessageControls): Original | undefined {
     const twin = this.added.find((added) => hasSameDeduplicationId(added, controls));
     if (twin === undefined) return this.#findStored((queue) => queue.findHolder(controls));
     return { id: twin.id, controls: twin.controls, isClaimed: false, read: () => twin.message };
   }
 
-  /** A message that the transaction completes counts as gone, so that it can enqueue its own successor. */
+  /** A job that the transaction completes counts as gone, so that it can enqueue its own successor. */
   #findStored(locate: (queue: StoredQueue) => JobLocation | undefined): Original | undefined {
     const queue = findStoredQueue(this.#state, this.keys);
     const location = queue && locate(queue);

@@ -32,7 +32,7 @@ const METADATA_BYTES = 48;
 /**
  * An upper bound for the quota usage of one of a queue's keys.
  *
- * @param variableBytes the size of the queue's marker, and of any names and message in the key and its value
+ * @param variableBytes the size of the queue's marker, and of any names and payload in the key and its value
  */
 export function measureKey(variableBytes: number, hasExpiry = false): number {
   return computeEntryBytes(variableBytes + METADATA_BYTES, hasExpiry);

@@ -23,7 +23,7 @@ export class QueueSummary {
   /** The queue's marker key (its database and name), as a string with one character for each byte. */
   readonly id: string;
   entryCount = 0;
-  /** The queue's quota usage, without its statistics and the headroom reserved for its messages to grow. */
+  /** The queue's quota usage, without its statistics and the headroom reserved for its jobs to grow. */
   bytes = 0;
   /** The numbers of keys of some kinds (see `key_kinds.ts`). While one is 0, no such key is looked up. */
   controlCount = 0;
@@ -42,17 +42,15 @@ export class QueueSummary {
   /** The sums of the "subqueues" keys of the queue and of its tenants. */
   waiting = 0;
   blockedGroups = 0;
-  /** This includes purged messages, unlike the next two counts. */
+  /** This includes purged jobs, unlike the next two counts. */
   claimedCount = 0;
   readyCount = 0;
-  /**
-   * An estimate of when its backlog began, as a Unix time. Removing the oldest message does not update it.
-   */
+  /** An estimate of when its backlog began, as a Unix time. Removing the oldest job does not update it. */
   minReadySinceMs = Infinity;
   /** Likewise, an estimate of the version of its oldest claim. */
   minClaimVersion = Infinity;
   failedCount = 0;
-  /** The versions at which a message last failed and was last dropped; 0 for never. */
+  /** The versions at which a job last failed and was last dropped; 0 for never. */
   lastFailureVersion = 0;
   lastDropVersion = 0;
   /**
@@ -81,7 +79,7 @@ export class QueueTotals {
   settingsBytes = 0;
   /** The numbers of "after", "waiter" and "ended" keys in all databases. */
   readonly waitCounts = { after: 0, waiter: 0, ended: 0 };
-  /** The number of failed messages in all queues. */
+  /** The number of failed jobs in all queues. */
   failedCount = 0;
   pausedCount = 0;
   blockedGroupCount = 0;
