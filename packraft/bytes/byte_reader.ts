@@ -145,11 +145,10 @@ export class ByteReader {
     return length;
   }
 
-  /** Reads length-prefixed UTF-8. Returns `likely` without allocating if the text equals it. */
-  text(maxBytes: number, likely = ""): string {
+  /** Reads length-prefixed UTF-8. */
+  text(maxBytes: number): string {
     const length = this.#length(maxBytes, "text");
     this.#need(length);
-    if (length === likely.length && this.#isNext(likely)) return likely;
     const short = length <= SHORT_TEXT_BYTES ? this.#readShortAscii(length) : undefined;
     if (short !== undefined) return short;
     try {
@@ -157,17 +156,6 @@ export class ByteReader {
     } catch {
       throw new PackraftError("invalidText", "text is not valid UTF-8");
     }
-  }
-
-  /** Consumes the ASCII `text` if it comes next. */
-  #isNext(text: string): boolean {
-    const { length } = text;
-    for (let i = 0; i < length; i++) {
-      const byte = this.#bytes[this.#offset + i] ?? 0xff;
-      if (byte > 0x7f || byte !== text.charCodeAt(i)) return false;
-    }
-    this.#offset += length;
-    return true;
   }
 
   /** The next `length` bytes as text, or undefined if they are not all ASCII. */

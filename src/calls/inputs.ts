@@ -37,21 +37,15 @@ export function checkedBytes(what: string, data: Uint8Array | string, maxBytes: 
   return bytes;
 }
 
-/**
- * The latest result of `checkedMachine()` for a state machine name. It is cached because an application
- * passes the same name in every call.
- */
-let lastMachine: MachineField = {};
-
 /** Returns the request field that selects a state machine. Without a name, any state machine matches. */
 export function checkedMachine(machine: string | undefined): MachineField {
   if (machine === undefined) return {};
-  if (machine === lastMachine.machine) return lastMachine;
   if (typeof machine !== "string") {
     throw new RequestError(`machine must be a string, got ${describeKind(machine)}`);
   }
-  checkedBytes("machine", machine, MAX_MACHINE_NAME_BYTES);
-  return lastMachine = { machine };
+  // A UTF-16 code unit takes at most three bytes, so a short name need not be encoded.
+  if (3 * machine.length > MAX_MACHINE_NAME_BYTES) checkedBytes("machine", machine, MAX_MACHINE_NAME_BYTES);
+  return { machine };
 }
 
 export function checkedLine(line: string): string {

@@ -88,16 +88,9 @@ export class LoggedCommand implements SessionFields {
   /**
    * Decodes the write in `data` between `start` and `end`.
    *
-   * @param previous the preceding write, whose client id and principal are reused if equal, to save
-   * allocations
    * @throws PackraftError if the data is malformed
    */
-  constructor(
-    { index, data }: Pick<Entry, "index" | "data">,
-    start = 0,
-    end = data.length,
-    previous?: LoggedCommand,
-  ) {
+  constructor({ index, data }: Pick<Entry, "index" | "data">, start = 0, end = data.length) {
     const reader = new ByteReader(data, start + CLIENT_ID_BYTES, end);
     this.index = index;
     const first = reader.varint();
@@ -105,11 +98,9 @@ export class LoggedCommand implements SessionFields {
     this.sequence = distance === undefined ? first : reader.varint();
     this.after = distance === undefined ? undefined : this.sequence - distance;
     this.acknowledgedUpTo = reader.varint();
-    this.principal = readPrincipal(reader, previous?.principal);
+    this.principal = readPrincipal(reader);
     this.command = data.subarray(reader.offset, end);
-    this.clientId = previous !== undefined && isIdAt(data, start, previous.clientId)
-      ? previous.clientId
-      : data.subarray(start, start + CLIENT_ID_BYTES);
+    this.clientId = data.subarray(start, start + CLIENT_ID_BYTES);
   }
 
   /** The hash of `command`. Never 0. */
@@ -132,14 +123,7 @@ export class LoggedCommand implements SessionFields {
   }
 }
 
-function readPrincipal(reader: ByteReader, likely: Principal | undefined): Principal | undefined {
-  const name = reader.text(MAX_IDENTITY_NAME_BYTES, likely?.name);
-  if (name === "") return undefined;
-  const isAdmin = bool.read(reader);
-  return name === likely?.name && isAdmin === likely.isAdmin ? likely : { name, isAdmin };
-}
-
-function isIdAt(data: Uint8Array, start: number, clientId: Uint8Array): boolean {
-  for (let i = 0; i < CLIENT_ID_BYTES; i++) if (data[start + i] !== clientId[i]) return false;
-  return true;
+function readPrincipal(reader: ByteReader): Principal | undefined {
+  const name = reader.text(MAX_IDENTITY_NAME_BYTES);
+  return name === "" ? undefined : { name, isAdmin: bool.read(reader) };
 }

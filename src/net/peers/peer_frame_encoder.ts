@@ -106,8 +106,6 @@ class AddressAdvertiser {
   readonly #advertisedAddress: MemberAddress;
   readonly #isReachable: (address: MemberAddress) => boolean;
   readonly #claim: ClaimAddress;
-  /** The cached value of `current`, and the host that it was derived from. */
-  #last: EnvelopeAddress & { readonly sourceHost: string } | undefined;
 
   constructor({ listenAddress, advertisedAddress = listenAddress }: NodeAddresses, claim: ClaimAddress) {
     // A node that listens on a wildcard address (0.0.0.0) is reachable under any host name or IP address. Any
@@ -122,12 +120,6 @@ class AddressAdvertiser {
   get current(): EnvelopeAddress {
     const claimed = this.#claim(this.#isReachable);
     const { host, peerPort } = claimed?.address ?? this.#advertisedAddress;
-    const addressIndex = claimed?.index ?? 0;
-    const last = this.#last;
-    if (last?.sourceHost === host && last.peerPort === peerPort && last.addressIndex === addressIndex) {
-      return last;
-    }
-    this.#last = { sourceHost: host, host: isWildcardAddress(host) ? "" : host, peerPort, addressIndex };
-    return this.#last;
+    return { host: isWildcardAddress(host) ? "" : host, peerPort, addressIndex: claimed?.index ?? 0 };
   }
 }
