@@ -45,7 +45,7 @@ export function errorMessage(thrown: unknown): string {
   try {
     return String((thrown as Partial<Error> | undefined)?.message ?? thrown);
   } catch {
-    return "an object"; // String() throws for one without a prototype
+    return `a value of type ${typeof thrown}`; // String() throws for an object without a prototype
   }
 }
 
