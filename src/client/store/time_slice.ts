@@ -19,7 +19,7 @@ const slices = new WeakMap<ClientPlatform, TimeSlice>();
  * concurrent loops would block the timers for 500 ms.
  */
 export function getTimeSlice(platform: ClientPlatform): TimeSlice {
-  return slices.getOrInsertComputed(platform, () => new TimeSlice(platform));
+  return slices.getOrInsertComputed(platform.base ?? platform, () => new TimeSlice(platform));
 }
 
 export class TimeSlice {

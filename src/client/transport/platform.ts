@@ -61,6 +61,8 @@ export interface ServerCheck {
 
 /** The clock, randomness and sockets that a client uses. */
 export interface ClientPlatform {
+  /** The platform that this one wraps. Clients with the same one take turns, as parts of one process. */
+  readonly base?: ClientPlatform;
   /** Monotonic time in milliseconds. */
   now(): number;
   /** Unix time in milliseconds. It reveals a suspended host. Without it, only `now()` is consulted. */
@@ -110,6 +112,7 @@ export function readClocks(platform: ClientPlatform): Instant {
 /** A platform with the same clock and randomness that connects differently. */
 export function withConnect(platform: ClientPlatform, connect: ClientPlatform["connect"]): ClientPlatform {
   return {
+    base: platform.base ?? platform,
     now: () => platform.now(),
     wallTimeMs: () => platform.wallTimeMs?.() ?? 0,
     random: () => platform.random(),

@@ -13,7 +13,14 @@
  *
  * @module
  */
-import { ISOLATION_MS, isOnLastLapse, LEVEL, MESSAGE_ID, type MessageId } from "../../../packraft/mod.ts";
+import {
+  DRAIN_MS,
+  ISOLATION_MS,
+  isOnLastLapse,
+  LEVEL,
+  MESSAGE_ID,
+  type MessageId,
+} from "../../../packraft/mod.ts";
 import { type JobLocation, toQueueState } from "../../encodings/mod.ts";
 import type { StoredQueue } from "./stored_queue.ts";
 import type { QueueSummary } from "./usage/totals.ts";
@@ -55,7 +62,9 @@ export function noteIsolation(queue: StoredQueue, id: MessageId): void {
   const location = queue.find(id);
   if (location === undefined || !isOnLastLapse(queue.readDeliveries(location))) return;
   const summary: QueueSummary = queue.entries.summary;
-  const note = { location, untilMs: queue.entries.now.elapsedMs + ISOLATION_MS };
+  // A worker that has returned the job claims it again within this time, unless it has shut down instead.
+  const durationMs = location.section === "claimed" ? ISOLATION_MS : 2 * DRAIN_MS;
+  const note = { location, untilMs: queue.entries.now.elapsedMs + durationMs };
   const others = summary.isolated.filter((each) => queue.has(each.location));
   summary.isolated = [note, ...others].slice(0, MAX_NOTED_JOBS);
 }

@@ -1,8 +1,8 @@
 /** How workers run suspects, with the real client and state machine on virtual time. */
-import { assert, assertEquals } from "@std/assert";
-import { MAX_LAPSES, SUSPECT_LAPSES } from "../../../packraft/mod.ts";
+import { assert, assertEquals, assertGreaterOrEqual } from "@std/assert";
+import { DRAIN_MS, MAX_LAPSES, SUSPECT_LAPSES } from "../../../packraft/mod.ts";
 import { createQueueCalls } from "../../../src/calls/mod.ts";
-import { pause, RpcCalls } from "../../../src/client/mod.ts";
+import { Client, pause, RpcCalls, withConnect } from "../../../src/client/mod.ts";
 import { VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
 
 /** A job's name, and how long its handler runs. */
@@ -82,3 +82,63 @@ virtualTest(
     await client.close();
   },
 );
+
+virtualTest(
+  "a worker that returns a job takes none of the backlog meanwhile",
+  async (client, host, store) => {
+    await addLapsing(host, ["last", 1_000], MAX_LAPSES - 1, 2_000);
+    await client.queue().enqueue(["before", 8_000]);
+    const events = startWorker(host, 5);
+    let isEnqueued = false;
+    // The backlog arrives between the command that claims the job and the one that returns it.
+    host.responseDelayMs = 200;
+    const producer = new VirtualHost(store);
+    while (!isEnqueued) {
+      await store.pass(10);
+      isEnqueued = (await producer.client.queue().stats()).claimed === 2 && host.now() > 2_900;
+    }
+    await producer.client.queue().enqueue(["after", 20_000]);
+    await store.pass(15_000);
+    assertEquals(events.map((event) => event.split(" ")[1]), ["before#1", "last#5", "after#1"]);
+    await Promise.all([client.close(), producer.client.close()]);
+  },
+);
+
+virtualTest("a job on its last lapse does not wait for a hung handler", async (client, host, store) => {
+  await addLapsing(host, ["last", 0], MAX_LAPSES - 1, 2_000);
+  await client.queue().enqueue(["hung", 900_000]);
+  const events = startWorker(host, 5);
+  await store.pass(40_000);
+  assertEquals(events.map((event) => event.split(" ")[1]), ["hung#1", "last#5"]);
+  await client.close();
+});
+
+virtualTest("a job that was handed back for good stops counting as isolated", async (client, host, store) => {
+  const calls = createQueueCalls(new RpcCalls(host.rpc, host), "", "default");
+  await addLapsing(host, ["last", 900_000], MAX_LAPSES - 1);
+  await store.pass(1_000);
+  const stop = new AbortController();
+  await client.queue().listen((_, { signal }) => (stop.abort(), new Promise((end) => signal.onabort = end)), {
+    signal: stop.signal,
+    shutdownTimeoutMs: 100,
+  });
+  await client.queue().enqueue(["other", 0]);
+  await calls.consume({ limit: 1, ttlMs: 600_000 });
+  await store.pass(2 * DRAIN_MS + 1_000);
+  await client.put("time", "passes");
+  assertEquals((await client.queue().stats()).isIsolatingSuspects, false);
+  await client.close();
+});
+
+virtualTest("two clients of one process run one suspect between them", async (client, host, store) => {
+  await addSuspects(host, 2, 5_000);
+  const startsMs: number[] = [];
+  // A token or TLS gives each client a platform of its own.
+  const clients = [1, 2].map(() => new Client(new RpcCalls(host.rpc, withConnect(host, host.connect))));
+  for (const each of clients) {
+    void each.queue().listen(() => (startsMs.push(host.now()), pause(host, 5_000)));
+  }
+  await store.pass(12_000);
+  assertGreaterOrEqual(startsMs[1]! - startsMs[0]!, 5_000);
+  await Promise.all([...clients, client].map((each) => each.close()));
+});

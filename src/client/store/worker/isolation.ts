@@ -5,12 +5,9 @@
  *
  * @module
  */
-import { ISOLATION_MS, isOnLastLapse } from "../../../../packraft/mod.ts";
+import { DRAIN_MS, ISOLATION_MS, isOnLastLapse } from "../../../../packraft/mod.ts";
 import type { ClientPlatform } from "../../transport/platform.ts";
 import type { Delivery } from "./delivery.ts";
-
-/** A job that must run alone waits for no handler that has run this long, since that one may be hung. */
-const DRAIN_MS = 30_000;
 
 /**
  * The one worker in each process, if any, that is claiming, running or settling a suspect. There is only one
@@ -30,7 +27,7 @@ export class Isolation {
   #drainUntilMs = -Infinity;
 
   constructor(platform: ClientPlatform) {
-    this.#platform = platform;
+    this.#platform = platform.base ?? platform;
   }
 
   /**
@@ -71,6 +68,8 @@ export class Isolation {
   admit<T>(suspect: Delivery<T>, held: readonly Delivery<T>[]): boolean {
     const mayStart = !mustRunAlone(suspect) || !this.#hasRecent(held.filter((other) => other !== suspect));
     this.#drainUntilMs = mayStart ? -Infinity : this.#platform.now() + 2 * DRAIN_MS;
+    // Its claim may have reported no further suspect, and the command that returns it must claim nothing.
+    this.hasSuspects ||= !mayStart;
     return mayStart;
   }
 
