@@ -40,7 +40,7 @@ const DEFAULT_RESULT: AtomicResult = {
 export const DONE = encodeResult({});
 /** The result of an unknown or malformed command, which has no effect. */
 export const INVALID_COMMAND = encodeRejection("invalidCommand");
-/** The result of a purge that has made due messages ready instead. */
+/** The result of a purge that has made due jobs ready instead. */
 export const DUE_JOBS = encodeResult({ status: "rejected", rejection: "dueMessages" });
 
 export function encodeResult(

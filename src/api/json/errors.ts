@@ -23,7 +23,7 @@ const MAX_MESSAGE_LENGTH = 1_000;
 export function errorReply(error: unknown, details: object = {}): Reply {
   const { code, status, message, headers, cause } = toApiError(error);
   // The code alone does not determine the outcome. For example, a queue purge can fail with `forbidden` after
-  // it has already deleted some messages.
+  // it has already deleted some jobs.
   const mayHaveTakenEffect = code in UNKNOWN_OUTCOME_STATUSES ||
     (cause instanceof ClientError && cause.mayHaveTakenEffect);
   const reply = jsonReply({

@@ -156,7 +156,7 @@ export class Kv implements Disposable {
 
   /**
    * Streams the entries of up to ten keys, initially and after each change. Reconnects automatically. A slow
-   * worker skips intermediate states.
+   * consumer skips intermediate states.
    *
    * @example
    * ```ts ignore
@@ -212,13 +212,13 @@ export class Kv implements Disposable {
     if (this.#calls.closed.aborted) throw new Error("Queue already closed");
     // Check the handler now, or every message would be delivered to it and fail.
     if (typeof handler !== "function") throw new TypeError("listenQueue(): handler must be a function");
-    const consumer = new QueueWorker(
+    const worker = new QueueWorker(
       createQueueCalls(this.#calls, this.#database, DEFAULT_QUEUE),
       ({ value, encoding }) => decodeValue(value, encoding),
       (value) => handler(value),
       { concurrency: MAX_CLAIMS },
     );
-    await runAs("kv.listenQueue", () => consumer.run());
+    await runAs("kv.listenQueue", () => worker.run());
   }
 
   /** Closes all connections. Throws if already closed, as Deno does. */

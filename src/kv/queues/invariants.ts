@@ -15,12 +15,12 @@ export function enableQueueAssertions(): void {
 }
 
 /** @param holds is not called unless assertions are enabled */
-export function assertInvariant(holds: () => boolean, invariant: string): void {
+export function assertInTests(holds: () => boolean, invariant: string): void {
   if (isEnabled && !holds()) throw new Error(`queue invariant violated: ${invariant}`);
 }
 
 /** Returns `value`, which `invariant` guarantees to exist. */
 export function defined<T>(value: T | undefined, invariant: string): T {
-  if (value === undefined) assertInvariant(() => false, invariant);
+  if (value === undefined) assertInTests(() => false, invariant);
   return value as T;
 }

@@ -40,8 +40,6 @@ export class Purges {
   readonly #entries: QueueEntries;
   #counts: StateCounts | undefined;
   #hasChanged = false;
-  /** Kept because a sweep reads it for every job, and building it costs more than the read. */
-  #wholeQueueKey: Uint8Array | undefined;
 
   constructor(entries: QueueEntries) {
     this.#entries = entries;
@@ -64,7 +62,7 @@ export class Purges {
     const entries = this.#entries;
     const find = (key: Uint8Array) => entries.read(key, PURGE_PROGRESS)?.[state] ?? 0;
     return Math.max(
-      find(this.#wholeQueueKey ??= entries.keys.purge(EMPTY, EMPTY)),
+      find(entries.keys.purge(EMPTY, EMPTY)),
       tenant.length && find(entries.keys.purge(tenant, EMPTY)),
       group.length && find(entries.keys.purge(tenant, group)),
     );

@@ -84,8 +84,8 @@ export function notifyWaiters(state: State, entries: QueueEntries, key: Uint8Arr
 }
 
 /**
- * Whether the index has entries without a job. Each waiting job has one "after" key and one "waiter" key, but
- * dropping a database deletes its queues as a range, which leaves out the index.
+ * Whether the index has entries without a job. Each waiting job has one "after" key and at most one "waiter"
+ * key, but dropping a database deletes its queues as a range, which leaves out the index.
  */
 export function hasOrphanedWaiters(state: State): boolean {
   const counts = state.databases.get(QUEUE_DATABASE)?.entries.queueUsage?.waitCounts;

@@ -35,7 +35,7 @@ import {
   writeOutcome,
 } from "../outcomes.ts";
 import { startWaiting } from "../waits.ts";
-import { assertInvariant, defined } from "../invariants.ts";
+import { assertInTests, defined } from "../invariants.ts";
 
 export interface EnqueuePlan {
   /** The queues that the transaction writes to, in the order of their names. */
@@ -238,7 +238,7 @@ export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan):
       }
     }
     queue.finish();
-    assertInvariant(
+    assertInTests(
       () =>
         added.length < writes.length ||
         usage.reservedBytes - oldBytes <=

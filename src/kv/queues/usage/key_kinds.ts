@@ -22,7 +22,7 @@ import type { KeyCount, QueueSummary, QueueTotals, StatisticsKind } from "./tota
 const ACTIVITY_BYTES = 128;
 
 /** A key that is being added (`sign` is 1) or removed (-1), and the totals that it changes. */
-export interface CountedKey {
+interface CountedKey {
   /** The encoded key and value. They are read in place, because views of them are slow to create. */
   readonly entry: Uint8Array;
   readonly keyLength: number;
@@ -37,7 +37,7 @@ export interface CountedKey {
   readonly usage: QueueTotals;
 }
 
-export interface KeyKind {
+interface KeyKind {
   /**
    * Which limit its bytes count towards. A "waits" key is in no queue, and uses an "after" key's headroom.
    */
