@@ -85,8 +85,8 @@ function formatSelection(results: Results, selection: Selection, isSummary: bool
   });
   const parts = selection.flatMap(([, , [part]]) => results[part] ?? []);
   return [
-    formatTable(["Measurement", "drafty", "Compared with", "drafty is"], rows),
     ...isSummary && results.width ? [describeWidthMeans(results.width)] : [],
+    formatTable(["Measurement", "drafty", "Compared with", "drafty is"], rows),
     ...parts.some(({ errors }) => errors.length > 0) ? ["**Some measurements failed.**"] : [],
   ].join("\n\n");
 }

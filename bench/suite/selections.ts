@@ -14,19 +14,23 @@ export const SELECTIONS: Readonly<Record<string, Selection>> = {
   "highlights": [
     ["Put on warm nodes, at 20 per second, with etcd's client", "etcd", ["everyday", "Put, warm nodes, p50"]],
     ["Puts per second, with 256 of etcd's clients", "etcd", ["etcd-api", "Put, 256 clients"]],
-    ["Puts per second, with 256 of drafty's clients", "etcd", ["native", "Put, 256 clients"]],
-    ["Round trips for a get across zones, with etcd's API", "etcd", [
+    ["The same, with each system's own client", "etcd", ["native", "Put, 256 clients"]],
+    ["A get across zones with etcd's API, in round trips", "etcd", [
       "zones",
       "etcd API: get, busy, beside a follower",
     ]],
     ["Failover, with the same election timeout", "etcd", ["recovery", "Failover", "tuned etcd"]],
     ["Memory of an idle node", "etcd", ["native", "Idle RSS"]],
-    ["Jobs per second on three nodes, 10 at a time", "BullMQ", [
+    ["Jobs per second on three nodes, 10 at a time", "BullMQ, one Redis", [
       "queues",
       "3 nodes: process, concurrency 10",
       "BullMQ, always",
     ]],
-    ["The same, one at a time", "BullMQ", ["queues", "3 nodes: process, concurrency 1", "BullMQ, always"]],
+    ["The same, one at a time", "BullMQ, one Redis", [
+      "queues",
+      "3 nodes: process, concurrency 1",
+      "BullMQ, always",
+    ]],
   ],
   "own-clients": [
     ["Put, one at a time", "etcd", ["native", "Put, 1 client, p50"]],

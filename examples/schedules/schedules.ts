@@ -115,9 +115,10 @@ export class Schedules {
     }
   }
 
-  /** Enqueues the runs as they fall due, until the client is closed. Failures are reported and retried. */
-  async work(onError: (error: unknown) => void = console.error): Promise<void> {
-    const { signal } = this.#client;
+  /** Enqueues the runs as they fall due, until `signal` aborts or the client is closed. Failures are retried. */
+  async work(options: { signal?: AbortSignal; onError?: (error: unknown) => void } = {}): Promise<void> {
+    const { signal: stop = this.#client.signal, onError = console.error } = options;
+    const signal = AbortSignal.any([stop, this.#client.signal]);
     while (!signal.aborted) {
       const sleepMs = await this.#handleDueTimers(onError).catch((error) => {
         if (!signal.aborted) onError(error);
@@ -210,7 +211,7 @@ function affectsAllSchedules(error: unknown): boolean {
 }
 
 if (import.meta.main) {
-  await using client = await connect(Deno.args);
+  await using client = await connect(process.argv.slice(2));
   const schedules = new Schedules(client, "reports");
   const firstRun = Promise.withResolvers<Run>();
   await schedules.set("acme", { pattern: "* * * * * *", timeZone: "UTC", tenant: "acme" });

@@ -181,11 +181,13 @@ testOnProcesses(
     const programs = Array.from(JOBS_GUIDE.matchAll(/```js\n([^]*?)```/g), ([, program]) => program!);
     assertEquals(programs.length, 2);
     for (const program of programs) {
-      const source = `export default async (connect, console) => { ${program.replace(/^import .*/, "")} }`;
+      const source = `export default async (connect, console, NonRetryableError) => { ${
+        program.replace(/^import .*/, "")
+      } }`;
       const { default: start } = await import(`data:text/javascript,${encodeURIComponent(source)}`);
       const logged: string[] = [];
       const log = (...words: string[]) => logged.push(words.join(" "));
-      await start(() => connect({ servers: cluster.servers, timeoutMs: 20_000 }), { log });
+      await start(() => connect({ servers: cluster.servers, timeoutMs: 20_000 }), { log }, NonRetryableError);
       assertEquals(logged, [/console\.log.* \/\/ (.*)/.exec(program)![1]]);
     }
   },

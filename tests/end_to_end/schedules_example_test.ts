@@ -38,7 +38,14 @@ function startProcess(store: VirtualStore, aheadMs = 0) {
     now: () => START_MS + host.now() + clock.aheadMs,
     sleep: (durationMs, signal) => pause(host, durationMs, signal),
   });
-  return { host, clock, errors, schedules, work: () => schedules.work((error) => errors.push(error)) };
+  return {
+    host,
+    clock,
+    errors,
+    schedules,
+    work: (signal?: AbortSignal) =>
+      schedules.work({ ...signal && { signal }, onError: (error) => errors.push(error) }),
+  };
 }
 
 /** Each schedule's runs in the order of their enqueues, in seconds after `startMs`. */
@@ -312,4 +319,16 @@ testOnProcesses("killed workers and a failover lose and repeat no run, and the p
     assertStringIncludes(await runInDeno(fileURLToPath(new URL("schedules.ts", FOLDER)), servers), "acme");
     await runThroughCrashes(cluster, servers);
   });
+});
+
+virtualTest("a worker ends when its signal is aborted", async (client, _, store) => {
+  const { schedules, work } = startProcess(store);
+  await schedules.set("a", every(10));
+  const stop = new AbortController();
+  const working = work(stop.signal);
+  await store.pass(15_000);
+  stop.abort();
+  await store.pass(20_000);
+  assertEquals(await listRuns(client), { a: [10] });
+  await working;
 });
