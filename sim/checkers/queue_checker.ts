@@ -16,6 +16,8 @@ import {
   DUPLICATES,
   type Entry,
   type JobClaim,
+  LEVEL,
+  MAX_LAPSES,
   NO_JOB_RESULT,
   QUEUE_RESULT,
   type QueueName,
@@ -62,6 +64,8 @@ export class QueueChecker {
   };
   /** By tenant, the versions of its last start, and of its last start by a new claim. */
   readonly #lastStarts = new Map<string, number>();
+  /** The elapsed time of each job's latest start. */
+  readonly #startsMs = new WeakMap<Job, number>();
   readonly #lastTurns = new Map<string, number>();
   /** Whether the last job that was claimed was a suspect, so that ordinary ones go before the next. */
   #wasSuspectLast = false;
@@ -119,6 +123,7 @@ export class QueueChecker {
     // Latest first, so that a job that has overtaken another is reported as such.
     const started = jobs.all.filter(({ before, now }) => now.claim !== 0 && now.claim !== before.claim)
       .reverse();
+    if (executed) this.#takeBackStarts(executed[0]);
     for (const job of started) this.#checkStart(job);
     if (executed) this.#onCommand(...executed, started, store);
     jobs.verify();
@@ -283,10 +288,25 @@ export class QueueChecker {
     );
   }
 
+  /** A job on its last lapse that a command returns has not run, so that command may use its start again. */
+  #takeBackStarts(command: Uint8Array): void {
+    const { number, schema } = STORE_COMMANDS.consume;
+    if (command[0] !== 0 || command[1] !== number || this.#jobs.featureLevel < LEVEL.suspectPrecedence) {
+      return;
+    }
+    const consume = schema.read(new ByteReader(command, 2));
+    for (const { action, id, claim } of isChecked(consume) ? consume.updates : []) {
+      const job = action === "releaseToFront" ? this.#jobs.find(id) : undefined;
+      if (!job || job.before.claim !== claim || job.before.lapsedClaims.length < MAX_LAPSES - 1) continue;
+      for (const tenant of new Set(["", job.tenant])) this.#limits.takeBack(tenant, this.#startsMs.get(job)!);
+    }
+  }
+
   #checkStart(job: Job): void {
     const fail = (invariant: "queue-order" | "queue-limits", problem: string): never =>
       this.#jobs.fail(invariant, `started job ${formatId(job.id)}, ${problem}`);
     this.#counts.starts++;
+    this.#startsMs.set(job, this.#limits.elapsedMs);
     for (const tenant of new Set(["", job.tenant])) {
       const limit = this.#limits.start(tenant, this.#countClaimedIn(tenant));
       if (limit) fail("queue-limits", `but ${tenant ? `its tenant "${tenant}"` : "the queue"} ${limit}`);

@@ -15,6 +15,8 @@ class Scope {
   readonly startsMs: number[] = [];
   /** How many of `startsMs` are from before the rate limit got its window, and so need not count. */
   oldStartCount = 0;
+  /** The starts of the jobs that were returned to run alone. These need not count either. */
+  readonly returnedMs: number[] = [];
 }
 
 export class LimitsModel {
@@ -53,13 +55,16 @@ export class LimitsModel {
   /** Counts a start against the queue or a tenant. Returns the limit that this breaks, if any. */
   start(tenant: string, claimedCount: number): string | undefined {
     const { concurrency, max, windowMs } = this.#findLimits(tenant);
-    const { startsMs, oldStartCount, pausedUntilMs } = this.#open(tenant);
+    const { startsMs, pausedUntilMs } = this.#open(tenant);
     startsMs.push(this.elapsedMs);
     if (pausedUntilMs > this.elapsedMs) return "is paused";
     if (claimedCount > concurrency) return `allows only ${concurrency} at a time`;
-    if (this.#countRecent(startsMs.slice(oldStartCount), windowMs) > max) {
-      return `allows only ${max} in ${windowMs} ms`;
-    }
+    if (this.#countBinding(tenant, windowMs) > max) return `allows only ${max} in ${windowMs} ms`;
+  }
+
+  /** Records that a job that started at `startMs` was returned without running. */
+  takeBack(tenant: string, startMs: number): void {
+    this.#open(tenant).returnedMs.push(startMs);
   }
 
   /**
@@ -70,10 +75,17 @@ export class LimitsModel {
    */
   allows(tenant: string, claimedCount: number, queue?: Settings): "yes" | "maybe" | "no" {
     const { concurrency, max, windowMs } = this.#findLimits(tenant, queue);
-    const { startsMs, oldStartCount, pausedUntilMs } = this.#open(tenant);
+    const { startsMs, pausedUntilMs } = this.#open(tenant);
     if (pausedUntilMs > this.elapsedMs || claimedCount >= concurrency) return "no";
-    if (this.#countRecent(startsMs.slice(oldStartCount), windowMs) >= max) return "no";
+    if (this.#countBinding(tenant, windowMs) >= max) return "no";
     return this.#countRecent(startsMs, windowMs * WINDOW_MARGIN) < max ? "yes" : "maybe";
+  }
+
+  /** How many starts the store must count. */
+  #countBinding(tenant: string, windowMs: number): number {
+    const { startsMs, oldStartCount, returnedMs } = this.#open(tenant);
+    const returnedCount = returnedMs.filter((atMs) => atMs > this.elapsedMs - windowMs).length;
+    return this.#countRecent(startsMs.slice(oldStartCount), windowMs) - returnedCount;
   }
 
   #countRecent(startsMs: readonly number[], windowMs: number): number {

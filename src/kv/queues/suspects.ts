@@ -62,7 +62,7 @@ export function noteIsolation(queue: StoredQueue, id: MessageId): void {
   const location = queue.find(id);
   if (location === undefined || !isOnLastLapse(queue.readDeliveries(location))) return;
   const summary: QueueSummary = queue.entries.summary;
-  // A worker that has returned the job claims it again within this time, unless it has shut down instead.
+  // A worker that has returned the job claims it again within this time, unless it has stopped meanwhile.
   const durationMs = location.section === "claimed" ? ISOLATION_MS : 2 * DRAIN_MS;
   const note = { location, untilMs: queue.entries.now.elapsedMs + durationMs };
   const others = summary.isolated.filter((each) => queue.has(each.location));

@@ -2,16 +2,22 @@
 import { assert, assertEquals, assertGreaterOrEqual } from "@std/assert";
 import { DRAIN_MS, MAX_LAPSES, SUSPECT_LAPSES } from "../../../packraft/mod.ts";
 import { createQueueCalls } from "../../../src/calls/mod.ts";
-import { Client, pause, RpcCalls, withConnect } from "../../../src/client/mod.ts";
+import { Client, type ListenOptions, pause, RpcCalls, withConnect } from "../../../src/client/mod.ts";
 import { VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
 
 /** A job's name, and how long its handler runs. */
 type Task = [name: string, durationMs: number];
 
 /** Adds a job to a queue that has no other that can start, and lets its claims lapse, all but the last. */
-async function addLapsing(host: VirtualHost, task: Task, lapseCount: number, lastTtlMs = 100): Promise<void> {
+async function addLapsing(
+  host: VirtualHost,
+  task: Task,
+  lapseCount: number,
+  lastTtlMs = 100,
+  options: { tenant?: string } = {},
+): Promise<void> {
   const calls = createQueueCalls(new RpcCalls(host.rpc, host), "", "default");
-  await host.client.queue().enqueue(task);
+  await host.client.queue().enqueue(task, options);
   for (let lapse = 1; lapse <= lapseCount; lapse++) {
     await calls.consume({ limit: 1, acceptsSuspect: true, ttlMs: lapse < lapseCount ? 100 : lastTtlMs });
     if (lapse < lapseCount) await pause(host, 200);
@@ -28,12 +34,17 @@ async function addSuspects(host: VirtualHost, count: number, durationMs: number)
 }
 
 /** Starts a worker, which records each start in `events`, with its second and the job's attempt. */
-function startWorker(host: VirtualHost, concurrency: number, events: string[] = []): string[] {
+function startWorker(
+  host: VirtualHost,
+  concurrency: number,
+  events: string[] = [],
+  options: ListenOptions<Task> = {},
+): string[] {
   const startMs = host.now();
   void host.client.queue<Task>().listen(([name, durationMs], { attempt }) => {
     events.push(`${Math.floor((host.now() - startMs) / 1_000)} ${name}#${attempt}`);
     return pause(host, durationMs);
-  }, { concurrency });
+  }, { concurrency, ...options });
   return events;
 }
 
@@ -113,22 +124,42 @@ virtualTest("a job on its last lapse does not wait for a hung handler", async (c
   await client.close();
 });
 
-virtualTest("a job that was handed back for good stops counting as isolated", async (client, host, store) => {
+virtualTest("a returned job that no worker takes stops counting as isolated", async (client, host, store) => {
   const calls = createQueueCalls(new RpcCalls(host.rpc, host), "", "default");
-  await addLapsing(host, ["last", 900_000], MAX_LAPSES - 1);
-  await store.pass(1_000);
-  const stop = new AbortController();
-  await client.queue().listen((_, { signal }) => (stop.abort(), new Promise((end) => signal.onabort = end)), {
-    signal: stop.signal,
-    shutdownTimeoutMs: 100,
-  });
+  await addLapsing(host, ["last", 0], MAX_LAPSES - 1, 2_000);
   await client.queue().enqueue(["other", 0]);
   await calls.consume({ limit: 1, ttlMs: 600_000 });
+  await store.pass(3_000);
+  const { suspects: [id], version } = await calls.consume({ limit: 1, acceptsSuspect: true, ttlMs: 1_000 });
+  await calls.update({ action: "releaseToFront", id: id!, claim: version, error: "" });
+  assert((await client.queue().stats()).isIsolatingSuspects);
   await store.pass(2 * DRAIN_MS + 1_000);
   await client.put("time", "passes");
   assertEquals((await client.queue().stats()).isIsolatingSuspects, false);
   await client.close();
 });
+
+for (const setting of ["rateLimit", "tenantRateLimit"]) {
+  virtualTest(`a returned job gets its start back under a ${setting}`, async (client, host, store) => {
+    const queue = client.queue();
+    await addLapsing(host, ["last", 900_000], MAX_LAPSES - 1, 2_000, { tenant: "slow" });
+    await queue.enqueue(["before", 8_000]);
+    const stop = new AbortController();
+    const events = startWorker(host, 5, [], { signal: stop.signal, shutdownTimeoutMs: 100 });
+    await store.pass(1_000);
+    await queue.configure({ [setting]: { max: 1, windowMs: 600_000 } });
+    await store.pass(10_000);
+    assertEquals(events, ["0 before#1", "8 last#5"]);
+
+    // Once its handler has run, the start counts, even if a shutdown hands the job back.
+    stop.abort();
+    await store.pass(1_000);
+    startWorker(host, 5, events);
+    await store.pass(10_000);
+    assertEquals(events.length, 2);
+    await client.close();
+  });
+}
 
 virtualTest("two clients of one process run one suspect between them", async (client, host, store) => {
   await addSuspects(host, 2, 5_000);

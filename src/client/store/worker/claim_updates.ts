@@ -5,6 +5,7 @@
  */
 import {
   type ClaimUpdate,
+  isOnLastLapse,
   type JobResult,
   MAX_CLAIMS,
   MAX_JOB_RESULT_BYTES,
@@ -29,7 +30,11 @@ export interface Update<T> extends ClaimUpdate {
 }
 
 export function createUpdate<T>(source: Delivery<T>, settlement: Settlement): Update<T> {
-  return { id: source.record.id, claim: source.version, error: "", source, ...settlement };
+  const { record, version, job } = source;
+  const update = { id: record.id, claim: version, error: "", source, ...settlement };
+  // For a job on its last lapse, the store takes `releaseToFront` to mean that its handler has not started.
+  const hasRun = update.action === "releaseToFront" && job !== undefined && isOnLastLapse(record.deliveries);
+  return hasRun ? { ...update, action: "release" } : update;
 }
 
 /** Whether the `queued` updates and this many renewals are more than one command can carry. */
