@@ -31,23 +31,24 @@ export interface ScriptParts {
  * The npm command's test of whether Deno can keep a code cache. Without one, as with a read-only home directory,
  * compiling the whole quick bundle on every run would be slower than loading the chunks.
  */
-export const CODE_CACHE_CHECK = {
+export const CODE_CACHE_CHECK: ScriptParts = {
   commands: ['[ -w "${DENO_DIR:-${XDG_CACHE_HOME:-$HOME}}" ] || export DRAFTY_NO_CODE_CACHE=1'],
-  condition: '!Deno.env.has("DRAFTY_NO_CODE_CACHE")',
 };
 
 /**
  * Returns JavaScript that runs the output of `writeLazyChunks`.
  *
  * @param folderUrl a JavaScript expression for the URL of that folder, with a trailing slash
- * @param condition a JavaScript expression that must be true for the quick bundle to load
  */
-export function formatProgramImports(folderUrl: string, condition = "true"): string {
+export function formatProgramImports(folderUrl: string): string {
+  // The variable is deleted, so that the program which `lock` starts does not inherit it.
   return `const folder = ${folderUrl};
+  const hasCodeCache = !Deno.env.has("DRAFTY_NO_CODE_CACHE");
+  Deno.env.delete("DRAFTY_NO_CODE_CACHE");
   const quickWords = ${JSON.stringify(QUICK_WORDS)};
   const otherWords = ${JSON.stringify(OTHER_WORDS)};
   const command = Deno.args.find((word) => quickWords.includes(word) || otherWords.includes(word));
-  if (quickWords.includes(command) && ${condition}) await import(folder + "quick.js");
+  if (quickWords.includes(command) && hasCodeCache) await import(folder + "quick.js");
   await import(folder + "drafty.js");`;
 }
 
@@ -76,10 +77,14 @@ export async function embedQuickBundle(bundle: string): Promise<ScriptParts> {
     `find "$drafty_folder" -name 'quick-*.js*' ${isOld} -exec rm -f {} +`,
     // Another command may be reading the copy, so replace it by renaming.
     `{ tail -n 1 <"$0" | cut -c 3- | base64 -d | gzip -d; } >"$drafty_copy.$$"`,
+    `[ ! -d "$drafty_copy" ]`,
     `mv -f "$drafty_copy.$$" "$drafty_copy"`,
   ].join(" && ");
   const findCopy = [
     `drafty_cache=\${DENO_DIR:-\${XDG_CACHE_HOME:-$HOME/.cache}}`,
+    // Deno takes the path for a module specifier, which must be absolute and UTF-8, and resolves ".." as text.
+    `case $drafty_cache/ in [!/]* | */../*) return 1 ;; *[!a-zA-Z0-9/._-]*) ` +
+    `printf %s "$drafty_cache" | iconv -f UTF-8 -t UTF-8 >/dev/null || return ;; esac`,
     `drafty_folder=$drafty_cache/drafty`,
     `drafty_copy=$drafty_folder/${name}`,
     // Under sudo, the cache folder may be another user's.

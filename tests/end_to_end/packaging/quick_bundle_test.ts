@@ -61,7 +61,7 @@ class Home implements Disposable {
 async function writeNpmCommand({ path }: Home): Promise<void> {
   Deno.writeTextFileSync(`${path}/quick.js`, QUICK);
   Deno.writeTextFileSync(`${path}/drafty.js`, WHOLE);
-  const imports = formatProgramImports('import.meta.resolve("./")', CODE_CACHE_CHECK.condition);
+  const imports = formatProgramImports('import.meta.resolve("./")');
   await writeScript(`${path}/npm`, imports, DENO, CODE_CACHE_CHECK);
 }
 
@@ -90,6 +90,17 @@ testOnProcesses("the npm command skips the quick bundle if Deno cannot keep a co
   using home = new Home();
   await writeNpmCommand(home);
   assertEquals(await home.run("DENO_DIR=/dev/null/cache ./npm get k"), RAN_WHOLE);
+  Deno.writeTextFileSync(`${home.path}/drafty.js`, 'console.log(Deno.env.has("DRAFTY_NO_CODE_CACHE"))');
+  assertEquals((await home.run("DENO_DIR=/dev/null/cache ./npm get k")).stdout, "false\n");
+});
+
+testOnProcesses("the script passes Deno no copy whose path it would misread", async () => {
+  using home = await Home.withCopy();
+  const runIn = (folder: string) => home.run(`mkdir -p ${folder} && DENO_DIR=${folder} ./drafty get k`);
+  await home.run("mkdir -p deep/er && ln -s deep/er link");
+  for (const folder of ["x:y", '"$PWD/link/../cache"']) assertEquals(await runIn(folder), RAN_WHOLE, folder);
+  if (Deno.build.os === "linux") assertEquals(await runIn(`"$PWD/$(printf 'a\\377b')"`), RAN_WHOLE);
+  assertEquals(await runIn('"$PWD/josé"'), RAN_QUICK);
 });
 
 testOnProcesses(

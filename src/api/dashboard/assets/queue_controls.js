@@ -380,7 +380,9 @@ export function purgeButton(app, queue, state, stats) {
         post(queue, "purge", { state, tenant, group: group || undefined })
           .then(({ count }) => `Deleted ${format(count)}.`),
     },
-    `This deletes all its ${noun}s, including any that arrive before you confirm. It cannot be undone.`,
+    `This deletes all ${
+      group ? "the group's" : "its"
+    } ${noun}s, including any that arrive before you confirm. It cannot be undone.`,
     state === "failed"
       ? stats.blocked_groups > 0 && unblockingNotice(group ? `group ${group}` : "each blocked group")
       : h("p", null, PARENT_WARNING),
