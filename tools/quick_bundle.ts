@@ -41,14 +41,15 @@ export const CODE_CACHE_CHECK: ScriptParts = {
  * @param folderUrl a JavaScript expression for the URL of that folder, with a trailing slash
  */
 export function formatProgramImports(folderUrl: string): string {
-  // The variable is deleted, so that the program which `lock` starts does not inherit it.
+  // The nodes that `demo` starts may not read the variable. It is deleted, so that `lock` does not pass it on.
   return `const folder = ${folderUrl};
-  const hasCodeCache = !Deno.env.has("DRAFTY_NO_CODE_CACHE");
-  Deno.env.delete("DRAFTY_NO_CODE_CACHE");
+  const variable = "DRAFTY_NO_CODE_CACHE";
+  const lacksCodeCache = Deno.permissions.querySync({ name: "env", variable }).state === "granted" && Deno.env.has(variable);
+  if (lacksCodeCache) Deno.env.delete(variable);
   const quickWords = ${JSON.stringify(QUICK_WORDS)};
   const otherWords = ${JSON.stringify(OTHER_WORDS)};
   const command = Deno.args.find((word) => quickWords.includes(word) || otherWords.includes(word));
-  if (quickWords.includes(command) && hasCodeCache) await import(folder + "quick.js");
+  if (quickWords.includes(command) && !lacksCodeCache) await import(folder + "quick.js");
   await import(folder + "drafty.js");`;
 }
 
