@@ -67,7 +67,9 @@ async function fillStore(cluster: ApiCluster): Promise<{ id: string; receipt: st
   await cluster.json("POST /v3/kv/put", { json: { key, value: btoa(SECRET), lease: ETCD_LEASE } });
   const post = (action: string, json: object) =>
     cluster.json(`POST /v1/queues/${QUEUE}/${action}?db=${DATABASE}`, { json });
-  for (const _ of [1, 2]) await post("messages", { json: SECRET });
+  for (const id of ["a", "b"]) {
+    await post("messages", { json: SECRET, deduplication: { id, until: "finished" } });
+  }
   return (await post("claim", { ttl_ms: 600_000 })).message;
 }
 
@@ -112,7 +114,12 @@ async function listJsonProbes(cluster: ApiCluster, { id, receipt }: { id: string
       const accepts = ([key]: [string, unknown]) => parameters.some(({ name }) => name === key);
       const queries = DATABASES.flatMap((
         db,
-      ) => [{ db }, { db, prefix: "a", ttl: "1h", state: "ready" }, { db, state: "ready", tenant: "a" }])
+      ) => [
+        { db },
+        { db, prefix: "a", ttl: "1h", state: "ready" },
+        { db, state: "ready", tenant: "a" },
+        { db, deduplication_id: "a" },
+      ])
         .map((query) => formatQuery(Object.fromEntries(Object.entries(query).filter(accepts))));
       for (const query of new Set(queries)) {
         for (const json of requestBody ? bodies : [undefined]) {
