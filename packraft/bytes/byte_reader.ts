@@ -117,6 +117,16 @@ export class ByteReader {
     throw new PackraftError("integerOutOfRange", `varint exceeds ${Number.MAX_SAFE_INTEGER}`);
   }
 
+  /** Passes over `expected` if those bytes come next, and returns whether they do. */
+  skipIfNext(expected: Uint8Array): boolean {
+    if (expected.length > this.remaining) return false;
+    for (let at = 0; at < expected.length; at++) {
+      if (this.#bytes[this.#offset + at] !== expected[at]) return false;
+    }
+    this.#offset += expected.length;
+    return true;
+  }
+
   /** Returns a view of all bytes that are left. */
   rest(): Uint8Array {
     return this.raw(this.remaining);

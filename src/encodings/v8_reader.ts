@@ -131,13 +131,11 @@ class V8Reader {
       if (typeof name !== "string" && typeof name !== "number") {
         throw input.malformed("expected a property name");
       }
-      // Assignment would let a "__proto__" key change the prototype.
-      Object.defineProperty(object, name, {
-        value: this.value(),
-        configurable: true,
-        enumerable: true,
-        writable: true,
-      });
+      const value = this.value();
+      // Assignment is much faster, but would call an inherited setter, such as that of "__proto__".
+      if (name in object) {
+        Object.defineProperty(object, name, { value, configurable: true, enumerable: true, writable: true });
+      } else (object as Record<string | number, unknown>)[name] = value;
       count++;
     }
     if (input.varint() !== count) throw input.malformed(`property count mismatch (read ${count})`);

@@ -31,10 +31,12 @@ export interface Update<T> extends ClaimUpdate {
 
 export function createUpdate<T>(source: Delivery<T>, settlement: Settlement): Update<T> {
   const { record, version, job } = source;
-  const update = { id: record.id, claim: version, error: "", source, ...settlement };
+  let { action, error = "", delayMs = 0, result } = settlement;
   // For a job on its last lapse, the store takes `releaseToFront` to mean that its handler has not started.
-  const hasRun = update.action === "releaseToFront" && job !== undefined && isOnLastLapse(record.deliveries);
-  return hasRun ? { ...update, action: "release" } : update;
+  if (action === "releaseToFront" && job !== undefined && isOnLastLapse(record.deliveries)) {
+    action = "release";
+  }
+  return { action, id: record.id, claim: version, error, delayMs, result, source };
 }
 
 /** Whether the `queued` updates and this many renewals are more than one command can carry. */
