@@ -204,8 +204,10 @@ class QueueRun {
     for (; platform.process.trueMs < FAULTS_MS; await pause(platform, 1_000)) {
       const stop = new AbortController();
       let job: Job<number> | undefined;
+      let stoppedMs = 0;
       await queue.listen((_, started) => {
         job = started;
+        stoppedMs = platform.now();
         stop.abort();
         return new Promise(() => {});
       }, {
@@ -215,8 +217,10 @@ class QueueRun {
         shutdownTimeoutMs: 100,
         onError() {},
       });
-      // In a long outage, the worker gives up before it has handed its job back.
-      if ((await queue.get(job!.id))?.state === "claimed" && this.faults === "all") return;
+      // A worker gives up on handing its job back after two seconds. That takes an outage, or a burst of
+      // enqueues in a cluster that commits one command at a time.
+      const hasGivenUp = platform.now() - stoppedMs >= 2_000;
+      if ((await queue.get(job!.id))?.state === "claimed" && hasGivenUp) return;
       const ready = await Array.fromAsync(
         queue.list("ready"),
         ({ message, attempts }) => [message, attempts],
