@@ -3,7 +3,7 @@
  * early, every redelivery has a cause, the first success ends a job, and lookups and counts miss none.
  */
 import { assert, assertEquals } from "@std/assert";
-import { MAX_LAPSES, SUSPECT_LAPSES } from "../../packraft/mod.ts";
+import { MAX_LAPSES } from "../../packraft/mod.ts";
 import { ClaimLostError, type Job, NonRetryableError, pause, RetryLaterError } from "../../src/client/mod.ts";
 import { Random } from "../../sim/platform/mod.ts";
 import type { World } from "../../sim/world.ts";
@@ -344,11 +344,11 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
       faults === "none" ? reportCount === failureCount : reportCount <= failureCount,
       `onFailed was called ${reportCount} times for ${id}`,
     );
-    // A healthy message may fail if injected faults, unlike another message, ended all its deliveries as a suspect.
-    const unlucky = deliveries.filter((each) =>
-      each.job.attempt > SUSPECT_LAPSES && each.worker.isDisturbed && mayHaveLapsed(each)
+    // A healthy job may fail if an injected fault, unlike another job, ended the delivery in which it ran alone.
+    const wasUnlucky = deliveries.some((each) =>
+      each.job.attempt >= MAX_LAPSES && each.worker.isDisturbed && mayHaveLapsed(each)
     );
-    if (unlucky.length >= MAX_LAPSES - SUSPECT_LAPSES && dead.has(number)) continue;
+    if (wasUnlucky && dead.has(number)) continue;
     const shouldFail = killsWorker || failures === Infinity;
     assertEquals([failed.has(id), dead.has(number)], [shouldFail, shouldFail], `whether ${id} has failed`);
     assert(shouldFail || deliveries.some(mayHaveEndedJob), `${id} was lost`);
