@@ -419,9 +419,10 @@ export class QueueChecker {
       const first = line.sort((a, b) => a.place - b.place)[0]!;
       const group = this.#jobs.findGroup(first);
       const isOrdered = group.length > 0 && groupConcurrency === 1;
-      const isHeld = isOrdered
-        ? group.some(({ now, hasJoined }) => hasJoined && now.state !== "ready")
-        : countClaimed(group) >= groupConcurrency;
+      // A retried parent that this command has released after its claim held the group until then.
+      const holds = ({ now, hasJoined, after, place }: Job) =>
+        hasJoined && (now.state !== "ready" || (after !== undefined && place < first.place));
+      const isHeld = isOrdered ? group.some(holds) : countClaimed(group) >= groupConcurrency;
       if (isHeld) return (this.#counts.heldByGroup++, []);
       if (first.tenant !== "" && this.#allows(first.tenant, settings) !== "yes") {
         return (this.#counts.heldByTenant++, []);
