@@ -173,3 +173,20 @@ virtualTest("two clients of one process run one suspect between them", async (cl
   assertGreaterOrEqual(startsMs[1]! - startsMs[0]!, 5_000);
   await Promise.all([...clients, client].map((each) => each.close()));
 });
+
+virtualTest(
+  "a returned job does not hide one that runs alone from the status",
+  async (client, host, store) => {
+    const calls = createQueueCalls(new RpcCalls(host.rpc, host), "", "default");
+    for (const name of ["runs", "returned"]) await addLapsing(host, [name, 0], MAX_LAPSES - 1, 3_000);
+    await store.pass(5_000);
+    const claim = () => calls.consume({ limit: 1, acceptsSuspect: true, ttlMs: 600_000 });
+    await claim();
+    const { suspects: [id], version } = await claim();
+    await calls.update({ action: "releaseToFront", id: id!, claim: version, error: "" });
+    await store.pass(2 * DRAIN_MS + 1_000);
+    await client.put("time", "passes");
+    assertEquals(store.machine.assessQueues().isolatingQueues, 1);
+    await client.close();
+  },
+);
