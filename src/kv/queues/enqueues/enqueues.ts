@@ -14,6 +14,7 @@ import {
   MAX_QUEUE_DELAY_MS,
   type MessageControls,
   type Mutation,
+  QUEUE_DATABASE,
 } from "../../../../packraft/mod.ts";
 import { formatJobId, QueueKeys, type Sliced } from "../../../encodings/mod.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, encodeTenantFullResult } from "../../quota.ts";
@@ -23,7 +24,7 @@ import { sumCounts } from "../records.ts";
 import { measureSpace, openQueues, type State } from "../space.ts";
 import { JOB_HEADROOM_BYTES, measureJob } from "../usage/job_space.ts";
 import type { Tenant } from "../tenants.ts";
-import { QueueTransitions, UNDELIVERED } from "../transitions.ts";
+import { UNDELIVERED } from "../transitions.ts";
 import { findCompletions } from "../claims.ts";
 import { decodeEnqueue, type Enqueue } from "./forms.ts";
 import { QueuePlan } from "./queue_plan.ts";
@@ -164,10 +165,12 @@ export function checkTenantSizes(
   atomic: Atomic,
   { queues }: EnqueuePlan,
 ): Uint8Array | undefined {
-  for (const { keys, added } of queues) {
+  for (const plan of queues) {
+    const { keys, added } = plan;
     const ofTenants = added.filter(({ controls }) => controls?.tenant.length);
-    const queue = ofTenants.length > 0 ? findStoredQueue(state, keys) : undefined;
-    if (queue === undefined) continue;
+    const entries = ofTenants.length > 0 ? state.databases.get(QUEUE_DATABASE)?.entries : undefined;
+    if (entries === undefined) continue;
+    const { queue } = plan.open(entries);
     const addedCounts = new Map<Tenant, number>();
     const count = (controls: MessageControls | undefined, sign: 1 | -1) => {
       const tenant = controls?.tenant.length ? queue.tenants.open(controls.tenant) : undefined;
@@ -215,8 +218,9 @@ export function enqueue(state: State, { queues: plans, outcomes }: EnqueuePlan):
     : { enqueuedAtMs: now.timeMs, startedAtMs: now.timeMs };
   for (const { key, value } of outcomes) writeOutcome(state, first.keys.database, key, value);
   const queues = openQueues(state);
-  for (const { keys, writes, superseded, added } of plans) {
-    const queue = new QueueTransitions(state, queues.entries, keys);
+  for (const plan of plans) {
+    const { keys, writes, superseded, added } = plan;
+    const queue = plan.open(queues.entries);
     const { usage } = queue.queue.entries;
     const oldBytes = usage.reservedBytes;
     for (const id of superseded) queue.supersede(id);
