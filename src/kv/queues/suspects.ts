@@ -14,12 +14,12 @@
  * @module
  */
 import {
-  DRAIN_MS,
   ISOLATION_MS,
   isOnLastLapse,
   LEVEL,
   MESSAGE_ID,
   type MessageId,
+  RECLAIM_MS,
 } from "../../../packraft/mod.ts";
 import { type JobLocation, toQueueState } from "../../encodings/mod.ts";
 import type { StoredQueue } from "./stored_queue.ts";
@@ -62,8 +62,7 @@ export function noteIsolation(queue: StoredQueue, id: MessageId): void {
   const location = queue.find(id);
   if (location === undefined || !isOnLastLapse(queue.readDeliveries(location))) return;
   const summary: QueueSummary = queue.entries.summary;
-  // A worker that has returned the job claims it again within this time, unless it has stopped meanwhile.
-  const durationMs = location.section === "claimed" ? ISOLATION_MS : 2 * DRAIN_MS;
+  const durationMs = location.section === "claimed" ? ISOLATION_MS : RECLAIM_MS;
   const note = { location, untilMs: queue.entries.now.elapsedMs + durationMs };
   const others = summary.isolated.filter((each) => queue.has(each.location));
   summary.isolated = [note, ...others].slice(0, MAX_NOTED_JOBS);

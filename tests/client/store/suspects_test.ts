@@ -1,6 +1,6 @@
 /** How workers run suspects, with the real client and state machine on virtual time. */
 import { assert, assertEquals, assertGreaterOrEqual } from "@std/assert";
-import { DRAIN_MS, MAX_LAPSES, SUSPECT_LAPSES } from "../../../packraft/mod.ts";
+import { MAX_LAPSES, RECLAIM_MS, SUSPECT_LAPSES } from "../../../packraft/mod.ts";
 import { createQueueCalls } from "../../../src/calls/mod.ts";
 import { Client, type ListenOptions, pause, RpcCalls, withConnect } from "../../../src/client/mod.ts";
 import { VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
@@ -133,7 +133,7 @@ virtualTest("a returned job that no worker takes stops counting as isolated", as
   const { suspects: [id], version } = await calls.consume({ limit: 1, acceptsSuspect: true, ttlMs: 1_000 });
   await calls.update({ action: "releaseToFront", id: id!, claim: version, error: "" });
   assert((await client.queue().stats()).isIsolatingSuspects);
-  await store.pass(2 * DRAIN_MS + 1_000);
+  await store.pass(RECLAIM_MS + 1_000);
   await client.put("time", "passes");
   assertEquals((await client.queue().stats()).isIsolatingSuspects, false);
   await client.close();
@@ -184,7 +184,7 @@ virtualTest(
     await claim();
     const { suspects: [id], version } = await claim();
     await calls.update({ action: "releaseToFront", id: id!, claim: version, error: "" });
-    await store.pass(2 * DRAIN_MS + 1_000);
+    await store.pass(RECLAIM_MS + 1_000);
     await client.put("time", "passes");
     assertEquals(store.machine.assessQueues().isolatingQueues, 1);
     await client.close();

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { DRAIN_MS, ISOLATION_MS, isOnLastLapse } from "../../../../packraft/mod.ts";
+import { DRAIN_MS, ISOLATION_MS, isOnLastLapse, RECLAIM_MS } from "../../../../packraft/mod.ts";
 import type { ClientPlatform } from "../../transport/platform.ts";
 import type { Delivery } from "./delivery.ts";
 
@@ -67,7 +67,7 @@ export class Isolation {
    */
   admit<T>(suspect: Delivery<T>, held: readonly Delivery<T>[]): boolean {
     const mayStart = !mustRunAlone(suspect) || !this.#hasRecent(held.filter((other) => other !== suspect));
-    this.#drainUntilMs = mayStart ? -Infinity : this.#platform.now() + 2 * DRAIN_MS;
+    this.#drainUntilMs = mayStart ? -Infinity : this.#platform.now() + RECLAIM_MS;
     // Its claim may have reported no further suspect, and the command that returns it must claim nothing.
     this.hasSuspects ||= !mayStart;
     return mayStart;
