@@ -313,8 +313,9 @@ export class QueueChecker {
     }
     const { groupConcurrency } = this.#limits;
     const group = this.#jobs.findGroup(job);
-    const ahead = group.find(({ place, now, waitsAsSuspect }) =>
-      place < job.place && (groupConcurrency === 1 || (now.state === "ready" && !waitsAsSuspect))
+    // A job that still has its `after` was released only after this command's claim.
+    const ahead = group.find(({ place, now, waitsAsSuspect, after }) =>
+      place < job.place && (groupConcurrency === 1 || (now.state === "ready" && !waitsAsSuspect && !after))
     );
     // A late extension of a lapsed claim continues a job that has started in its turn.
     if (ahead !== undefined && job.now.claim === this.#version) {

@@ -1,12 +1,25 @@
 /** `QueueChecker` on one store, whose entries often combine expiries with a command. */
 import { assertEquals, assertGreater } from "@std/assert";
-import { type Consume, FEATURE_LEVELS, LEVEL, MAX_LAPSES, splitBatch } from "../../../packraft/mod.ts";
+import {
+  type Consume,
+  FEATURE_LEVELS,
+  LEVEL,
+  MAX_LAPSES,
+  type MessageId,
+  splitBatch,
+} from "../../../packraft/mod.ts";
 import { QueueChecker } from "../../../sim/checkers/queue_checker.ts";
-import { findMessage } from "../../../sim/checkers/queue_jobs.ts";
+import { CHECKED_QUEUE, findMessage } from "../../../sim/checkers/queue_jobs.ts";
 import { createJob, QUEUE } from "../../../sim/workload/queue_client.ts";
 import { LogRecorder } from "../../fixtures/log_recorder.ts";
 import { runQueueWorkload } from "../../fixtures/queue_workload.ts";
-import { atomic, consumeFields, encodeStoreCommand } from "../../support/kv/store_commands.ts";
+import {
+  atomic,
+  changeFields,
+  configureQueue,
+  consumeFields,
+  encodeStoreCommand,
+} from "../../support/kv/store_commands.ts";
 import { slowTest } from "../../support/slow.ts";
 
 function createCheckedLog(featureLevel: number) {
@@ -59,6 +72,31 @@ Deno.test("a job that has failed by its lapses comes back only at an older level
     assertEquals(findMessage(log.store, id)?.state, state);
   }
 });
+
+for (const [groupConcurrency, startCount] of [[1, 0], [2, 1]] as const) {
+  Deno.test(`a retried parent is released only after the claim, in a group of ${groupConcurrency} at a time`, () => {
+    const { log, checker, consume } = createCheckedLog(FEATURE_LEVELS.length);
+    const settle = (action: "failPermanently" | "acknowledge", id: MessageId, claim: number, limit = 0) =>
+      consume({ limit, updates: [{ action, id, claim, error: "" }] });
+    log.submit(configureQueue(CHECKED_QUEUE, { groupConcurrency }));
+    log.submit(atomic([
+      createJob({ outcome: { key: "child", ttlMs: 60_000 } }),
+      createJob({ group: "g", after: { keys: ["child"], timeoutMs: 60_000 } }),
+    ]));
+    const [child, parent] = [{ version: log.version, position: 0 }, { version: log.version, position: 1 }];
+    for (const id of [child, parent]) {
+      consume({ limit: 1 });
+      settle("failPermanently", id, log.version);
+    }
+    const retry = changeFields({ ...QUEUE, action: "retry", state: "failed", limit: 2 });
+    log.submit(encodeStoreCommand("changeMessages", retry));
+    consume({ limit: 1 });
+    const claim = log.version;
+    log.submit(atomic([createJob({ group: "g" })]));
+    settle("acknowledge", child, claim, 1);
+    assertEquals([findMessage(log.store, parent)?.state, checker.counts.starts], ["ready", 3 + startCount]);
+  });
+}
 
 slowTest("the workload retries failed parents while their children are pending", () => {
   const { log, checker } = createCheckedLog(FEATURE_LEVELS.length);
