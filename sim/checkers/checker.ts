@@ -176,7 +176,6 @@ export class Checker {
     } else record.lost = [...record.durable, ...record.lost.slice(record.durable.length)];
     record.isDiskReplaced = false;
     this.corruptedStates.repair(node);
-    record.isBlank = recovered.diskState === "empty";
     this.#checkRestored(node, recovered.snapshot, digest);
     // Reconstruct the compacted prefix from the entries applied so far.
     const log = this.#appliedUpTo(recovered.snapshot.index).slice(0, recovered.base.index);
@@ -187,6 +186,7 @@ export class Checker {
     record.onFirstWrite = () => {
       record.onFirstWrite = record.unsyncedIndex = undefined;
       this.guard(() => this.#votes.check(node, recovered.hardState));
+      record.isBlank = recovered.diskState === "empty";
       record.hardState = recovered.hardState;
       record.durable.length = 0;
       for (const entry of log) record.durable.push(entry);

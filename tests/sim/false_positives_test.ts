@@ -268,6 +268,25 @@ Deno.test("an entry whose fsync failed does not become durable by a start with -
   livenessPhase(world, new Random(1, "liveness"));
 });
 
+// The history of seed 94000967 with --storm.
+Deno.test("a bootstrap whose fsync failed does not become durable by a start on a full disk", () => {
+  const { world, c } = createScenario({ nodes: 3, isBootstrapped: false });
+  c.drop(({ type }) => type === "PreVoteRequest");
+  const responses = c.hold(({ type }, _from, to) => to === 3 && type === "RejoinResponse");
+  c.until("the others have bootstrapped", () => c.role(1) !== "rejoining" && c.role(2) !== "rejoining");
+  c.disk(3, { syncError: 1 });
+  responses.release();
+  c.until("node 3 has exited", () => !c.isUp(3));
+  c.disk(3, { syncError: 0 });
+  c.fill(3);
+  c.restart(3);
+  c.advance(10);
+  assertEquals(c.role(3), "follower");
+  assert(world.diskIntegrity.needsRejoin(3));
+  c.free(3);
+  c.until("its bootstrap is durable", () => !world.diskIntegrity.needsRejoin(3));
+});
+
 // The history of seed 695543563 with --storm.
 Deno.test("a node that bootstraps and rejoins in one iteration may withdraw its responses", () => {
   const { world, c } = createScenario({ nodes: 3, isBootstrapped: false });
