@@ -313,7 +313,7 @@ export class QueueChecker {
     }
     const { groupConcurrency } = this.#limits;
     const group = this.#jobs.findGroup(job);
-    // A job that still has its `after` was released only after this command's claim.
+    // A ready job whose `after` the model has yet to clear was released after this command's claim.
     const ahead = group.find(({ place, now, waitsAsSuspect, after }) =>
       place < job.place && (groupConcurrency === 1 || (now.state === "ready" && !waitsAsSuspect && !after))
     );
