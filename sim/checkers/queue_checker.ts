@@ -313,9 +313,8 @@ export class QueueChecker {
     }
     const { groupConcurrency } = this.#limits;
     const group = this.#jobs.findGroup(job);
-    // A ready job whose `after` the model has yet to clear was released after this command's claim.
-    const ahead = group.find(({ place, now, waitsAsSuspect, after }) =>
-      place < job.place && (groupConcurrency === 1 || (now.state === "ready" && !waitsAsSuspect && !after))
+    const ahead = group.find((other) =>
+      other.place < job.place && (groupConcurrency === 1 || (isLeftReady(other) && !other.waitsAsSuspect))
     );
     // A late extension of a lapsed claim continues a job that has started in its turn.
     if (ahead !== undefined && job.now.claim === this.#version) {
@@ -339,8 +338,7 @@ export class QueueChecker {
       job.claimEndMs = this.#limits.elapsedMs + ttlMs;
       if (job.holder?.consumer !== consumer) job.holder = { consumer, sinceClaim: this.#version };
     }
-    // A job that has waited for one of this command's updates is released only after its claim.
-    const ready = jobs.all.filter(({ now, after }) => now.state === "ready" && !after);
+    const ready = jobs.all.filter(isLeftReady);
     const isReportable = (job: Job) =>
       job.waitsAsSuspect && this.#allows("") !== "no" &&
       (job.tenant === "" || this.#allows(job.tenant) !== "no");
@@ -420,9 +418,7 @@ export class QueueChecker {
       const first = line.sort((a, b) => a.place - b.place)[0]!;
       const group = this.#jobs.findGroup(first);
       const isOrdered = group.length > 0 && groupConcurrency === 1;
-      // A retried parent that this command has released after its claim held the group until then.
-      const holds = ({ now, hasJoined, after, place }: Job) =>
-        hasJoined && (now.state !== "ready" || (after !== undefined && place < first.place));
+      const holds = (job: Job) => job.hasJoined && !isLeftReady(job);
       const isHeld = isOrdered ? group.some(holds) : countClaimed(group) >= groupConcurrency;
       if (isHeld) return (this.#counts.heldByGroup++, []);
       if (first.tenant !== "" && this.#allows(first.tenant, settings) !== "yes") {
@@ -460,6 +456,14 @@ export function isQueueRejection(result: Uint8Array): boolean {
 function isTenantFull(result: Uint8Array): boolean {
   const response = checkQuotaResult(result);
   return response?.type === "ErrorResponse" && response.reason === "tenantFull";
+}
+
+/**
+ * Whether a job was ready when this step's claim ended. A command releases the jobs that wait for outcomes only
+ * after its claim, and the model clears their `after` only at the end of the step.
+ */
+function isLeftReady({ now, after }: Job): boolean {
+  return now.state === "ready" && after === undefined;
 }
 
 function countClaimed(jobs: readonly Job[]): number {

@@ -36,7 +36,18 @@ function createCheckedLog(featureLevel: number) {
   log.setMembers(store.configuration!.members, FEATURE_LEVELS.slice(0, featureLevel));
   const consume = (fields: Partial<Consume>, passedMs = 0) =>
     log.submitBatch([encodeStoreCommand("consume", consumeFields({ ...QUEUE, ...fields }))], passedMs);
-  return { log, checker, consume };
+  const settle = (action: "failPermanently" | "acknowledge", id: MessageId, claim: number, limit = 0) =>
+    consume({ limit, updates: [{ action, id, claim, error: "" }] });
+  /** Claims the next jobs, which must have these ids, fails each, and then retries them all. */
+  const failAndRetry = (ids: readonly MessageId[]) => {
+    for (const id of ids) {
+      consume({ limit: 1 });
+      settle("failPermanently", id, log.version);
+    }
+    const retry = changeFields({ ...QUEUE, action: "retry", state: "failed", limit: ids.length });
+    log.submit(encodeStoreCommand("changeMessages", retry));
+  };
+  return { log, checker, consume, settle, failAndRetry };
 }
 
 Deno.test("a claim that lapses and is extended in one entry uses its tenant's turn", () => {
@@ -75,21 +86,14 @@ Deno.test("a job that has failed by its lapses comes back only at an older level
 
 for (const [groupConcurrency, startCount] of [[1, 0], [2, 1]] as const) {
   Deno.test(`a retried parent is released only after the claim, in a group of ${groupConcurrency} at a time`, () => {
-    const { log, checker, consume } = createCheckedLog(FEATURE_LEVELS.length);
-    const settle = (action: "failPermanently" | "acknowledge", id: MessageId, claim: number, limit = 0) =>
-      consume({ limit, updates: [{ action, id, claim, error: "" }] });
+    const { log, checker, consume, settle, failAndRetry } = createCheckedLog(FEATURE_LEVELS.length);
     log.submit(configureQueue(CHECKED_QUEUE, { groupConcurrency }));
     log.submit(atomic([
       createJob({ outcome: { key: "child", ttlMs: 60_000 } }),
       createJob({ group: "g", after: { keys: ["child"], timeoutMs: 60_000 } }),
     ]));
     const [child, parent] = [{ version: log.version, position: 0 }, { version: log.version, position: 1 }];
-    for (const id of [child, parent]) {
-      consume({ limit: 1 });
-      settle("failPermanently", id, log.version);
-    }
-    const retry = changeFields({ ...QUEUE, action: "retry", state: "failed", limit: 2 });
-    log.submit(encodeStoreCommand("changeMessages", retry));
+    failAndRetry([child, parent]);
     consume({ limit: 1 });
     const claim = log.version;
     log.submit(atomic([createJob({ group: "g" })]));
@@ -97,6 +101,30 @@ for (const [groupConcurrency, startCount] of [[1, 0], [2, 1]] as const) {
     assertEquals([findMessage(log.store, parent)?.state, checker.counts.starts], ["ready", 3 + startCount]);
   });
 }
+
+Deno.test("until it is released, a retried parent also holds back the jobs ahead of it in an ordered group", () => {
+  const { log, consume, settle, failAndRetry } = createCheckedLog(FEATURE_LEVELS.length);
+  // Only in an unordered group can the parent start after the job ahead of it has failed.
+  log.submit(configureQueue(CHECKED_QUEUE, { groupConcurrency: 2 }));
+  log.submit(atomic([
+    createJob({ outcome: { key: "child", ttlMs: 60_000 } }),
+    createJob({ group: "g" }),
+    createJob({ group: "g", after: { keys: ["child"], timeoutMs: 60_000 } }),
+  ]));
+  const { version } = log;
+  const [child, ahead, parent] = [
+    { version, position: 0 },
+    { version, position: 1 },
+    { version, position: 2 },
+  ];
+  failAndRetry([child, ahead, parent]);
+  log.submit(configureQueue(CHECKED_QUEUE, { groupConcurrency: 1 }));
+  consume({ limit: 1 });
+  settle("acknowledge", child, log.version, 1);
+  assertEquals([ahead, parent].map((id) => findMessage(log.store, id)?.state), ["ready", "ready"]);
+  consume({ limit: 2 });
+  assertEquals([ahead, parent].map((id) => findMessage(log.store, id)?.state), ["claimed", "ready"]);
+});
 
 slowTest("the workload retries failed parents while their children are pending", () => {
   const { log, checker } = createCheckedLog(FEATURE_LEVELS.length);
