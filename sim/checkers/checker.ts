@@ -164,6 +164,11 @@ export class Checker {
     return this.#applied[index - 1]?.entry;
   }
 
+  /** The digest of the latest state that any node has reached, or 0 before the first entry. */
+  get latestDigest(): number {
+    return this.#applied.at(-1)?.digest ?? 0;
+  }
+
   /** Called when a node starts. `digest` is the state machine's digest after restoring any snapshot. */
   onStart(node: NodeId, { entries, ...others }: Recovered, digest: number): void {
     const recovered = { ...others, entries: splitBatches(entries) };

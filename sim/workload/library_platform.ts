@@ -33,6 +33,7 @@ export class VirtualClientPlatform implements ClientPlatform {
 
   now = () => this.process.now();
   random = () => this.process.random();
+  randomBytes = (count: number) => this.process.randomBytes(count);
 
   after(delayMs: number, run: () => void): () => void {
     return this.process.after(delayMs, () => {

@@ -506,6 +506,14 @@ netTest("a client with an explicit id keeps it and throws SessionLostError", asy
   assertEquals(ids, ["ab".repeat(16), "ab".repeat(16)]);
 });
 
+netTest("a session id comes from the platform, even one that a token provider wraps", async (serve) => {
+  const server = serve(() => PUT_DONE);
+  const platform = { ...denoPlatform(), randomBytes: (count: number) => new Uint8Array(count).fill(0xcd) };
+  using client = createClient([server], { platform, token: () => "secret" });
+  await client.put("k", "v");
+  assertEquals(extractSessions(server.requests).map(({ clientId }) => clientId), ["cd".repeat(16)]);
+});
+
 netTest("aborting rejects a call immediately with the signal's reason and stops retries", async (serve) => {
   const server = serve(() => "silence");
   using client = createClient([server], {

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { type ByteStream, type ClientPlatform, startTimeout } from "./platform.ts";
+import { type ByteStream, type ClientPlatform, drawRandomBytes, startTimeout } from "./platform.ts";
 
 /** Connection callbacks. None fires after the stream has failed or been closed. */
 export interface StreamEvents {
@@ -54,7 +54,7 @@ export function toEventPlatform(platform: ClientPlatform): EventPlatform {
     after: (delayMs, run) => startTimeout(platform, delayMs, run),
     expectMany: () => platform.expectMany?.(),
     soon: (run) => void SETTLED.then(run), // unlike `queueMicrotask`, avoids a call into the runtime
-    randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
+    randomBytes: (count) => drawRandomBytes(platform, count),
     connect(host, port, { onConnect, onError }) {
       const attempt = new AbortController();
       const { signal } = attempt;

@@ -69,6 +69,8 @@ export interface ClientPlatform {
   wallTimeMs?(): number;
   /** A uniformly distributed number in [0, 1). */
   random(): number;
+  /** Random bytes for ids, which no other client may get. Without it, they come from `crypto`. */
+  randomBytes?(count: number): Uint8Array;
   /** Calls `run` once after `delayMs`. The returned function cancels that. */
   after(delayMs: number, run: () => void): () => void;
   /**
@@ -109,6 +111,10 @@ export function readClocks(platform: ClientPlatform): Instant {
   return { monotonicMs: platform.now(), wallMs: platform.wallTimeMs?.() ?? 0 };
 }
 
+export function drawRandomBytes(platform: ClientPlatform, count: number): Uint8Array {
+  return platform.randomBytes?.(count) ?? crypto.getRandomValues(new Uint8Array(count));
+}
+
 /** A platform with the same clock and randomness that connects differently. */
 export function withConnect(platform: ClientPlatform, connect: ClientPlatform["connect"]): ClientPlatform {
   return {
@@ -116,6 +122,7 @@ export function withConnect(platform: ClientPlatform, connect: ClientPlatform["c
     now: () => platform.now(),
     wallTimeMs: () => platform.wallTimeMs?.() ?? 0,
     random: () => platform.random(),
+    randomBytes: (count) => drawRandomBytes(platform, count),
     after: (delayMs, run) => platform.after(delayMs, run),
     yieldToEventLoop: async () => await platform.yieldToEventLoop?.(),
     expectMany: () => platform.expectMany?.(),
